@@ -15,13 +15,6 @@ Error not_allowed(std::string why) { return {ErrorCode::kInvalidArgument, std::m
 
 std::string node_name(NodeId node) { return kNodeNumbered + std::to_string(node); }
 
-Result<void> need_level(const ClusterState& state, Feature needed, const std::string& what) {
-    if (allows(state.settings.level, needed)) return ok();
-    return not_allowed(what + " needs feature level " + std::to_string(needed.level) + ", but the cluster has level " +
-                       std::to_string(state.settings.level) +
-                       ". Upgrade all nodes, then run 'millrace cluster finish-upgrade'");
-}
-
 Result<void> need_known(const ClusterState& state, NodeId node) {
     if (state.member(node) != nullptr || state.map.known.contains(node)) return ok();
     return Error{ErrorCode::kNotFound, "the cluster has no " + node_name(node) + "; see 'millrace cluster status'"};
@@ -117,11 +110,6 @@ Result<void> finish_upgrade(ClusterState& state) {
 }
 
 Result<void> trust_disks(ClusterState& state) {
-    if (!allows(state.settings.level, feature::kTrustDisks)) {
-        return not_allowed(
-            "trusting all disks needs feature level 3. Run 'millrace cluster finish-upgrade' first, or restart each "
-            "node with --trust-disk");
-    }
     for (const auto& [id, address] : state.map.known) {
         if (state.member(id) != nullptr) continue;
         return not_allowed(node_name(id) + " is gone, and its disk may have the newest events. Start it, or run " +
@@ -158,19 +146,11 @@ Result<void> apply_to(ClusterState& state, const Change& change, std::size_t apa
         case Change::Kind::kFlush:
         case Change::Kind::kErase:
         case Change::Kind::kSweep:
-            MR_TRY_VOID(
-                need_level(state, feature::kChores, change.kind == Change::Kind::kFlush ? "a flush" : "an erasure"));
-            ++state.settings.chores[chore_of(change).value()];
-            return ok();
         case Change::Kind::kVerifyStorage:
         case Change::Kind::kListLosses:
         case Change::Kind::kAcceptLosses:
-            MR_TRY_VOID(need_level(state, feature::kContainedDamage, "a list of losses"));
-            ++state.settings.chores[chore_of(change).value()];
-            return ok();
         case Change::Kind::kCheckStorage:
         case Change::Kind::kRemoveUnknown:
-            MR_TRY_VOID(need_level(state, feature::kStorageChecks, "a search for unknown objects"));
             ++state.settings.chores[chore_of(change).value()];
             return ok();
         case Change::Kind::kRollCall:

@@ -106,9 +106,8 @@ TEST_F(ClusterChangeTest, AnotherKindOfLogMustNotCostACopy) {
 }
 
 TEST_F(ClusterChangeTest, NewFeaturesWaitForTheEndOfTheUpgrade) {
-    state_.settings.level = state_.members[2].report.level = kSecondLevel;
+    state_.settings.level = state_.members[2].report.level = kOldestLevel;
     EXPECT_THAT(obstacles(), IsEmpty());
-    EXPECT_THAT(apply({kErase}), HasSubstr("finish-upgrade"));
     EXPECT_THAT(apply({kFinishUpgrade}), HasSubstr("node 2 runs an older version"));
     const Member old = state_.members.extract(2).mapped();
     EXPECT_THAT(apply({kFinishUpgrade}), HasSubstr("node 2 is gone"));
@@ -136,22 +135,6 @@ TEST_F(ClusterChangeTest, EveryNodeMustAnswerARollCall) {
     state_.members[1].report.roll_call = state_.settings.roll_call;
     state_.members[2].report.roll_call = state_.settings.roll_call;
     EXPECT_THAT(roll_call_obstacles(status_of(state_), 1), ElementsAre("node 3 has not answered"));
-}
-
-TEST_F(ClusterChangeTest, ChoresNeedTheThirdLevel) {
-    state_.settings.level = kSecondLevel;
-    state_.members[2].report.level = kSecondLevel;
-    EXPECT_THAT(apply({kErase}), HasSubstr("needs feature level 3"));
-    EXPECT_THAT(apply({kFinishUpgrade}), HasSubstr("node 2 runs an older version"));
-    state_.members[2].report.level = kNewestLevel;
-    EXPECT_EQ(apply({kFinishUpgrade}), "done");
-    EXPECT_EQ(state_.settings.level, kNewestLevel);
-    EXPECT_EQ(apply({kErase}), "done");
-    EXPECT_THAT(state_.settings.chores.all, ElementsAre(0, 1, 0, 0, 0, 0, 0, 0));
-    EXPECT_EQ(state_.settings.chores.listed(), kThirdLevelChores);
-    state_.settings.level = kThirdLevel;
-    for (const Chore chore : {Chore::kCheck, Chore::kRemoveUnknown})
-        EXPECT_FALSE(apply_change(state_, request_for(chore), 0).ok());
 }
 
 TEST_F(ClusterChangeTest, AChoreIsCompleteOnlyOnceItHasCoveredEveryContainer) {

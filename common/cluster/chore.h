@@ -4,7 +4,6 @@
 // a counter, and each node reports which value of the counter its work answers. Values; any thread.
 #pragma once
 
-#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <cstdint>
@@ -18,22 +17,17 @@ namespace millrace::cluster {
 
 // The records list the chores in this order.
 enum class Chore : std::uint8_t {
-    kFlush,  // moves the containers' data to long-term storage
-    kErase,  // removes the containers' deleted data from their tables, objects and logs
-    kSweep,  // follows kErase: removes what that has left on the node's own disk
-    // These two need feature level 4.
+    kFlush,          // moves the containers' data to long-term storage
+    kErase,          // removes the containers' deleted data from their tables, objects and logs
+    kSweep,          // follows kErase: removes what that has left on the node's own disk
     kCheck,          // compares the containers' states with long-term storage
     kRemoveUnknown,  // removes the unknown objects that the last kCheck has found
-    // These three need feature level 5.
-    kVerify,        // reads all objects, and then acts as kListLosses
-    kListLosses,    // flushes, and names the events that the known damage has destroyed
-    kAcceptLosses,  // lets readers skip the events that the last kListLosses has named
+    kVerify,         // reads all objects, and then acts as kListLosses
+    kListLosses,     // flushes, and names the events that the known damage has destroyed
+    kAcceptLosses,   // lets readers skip the events that the last kListLosses has named
 };
 inline constexpr std::array kChores{Chore::kFlush,         Chore::kErase,  Chore::kSweep,      Chore::kCheck,
                                     Chore::kRemoveUnknown, Chore::kVerify, Chore::kListLosses, Chore::kAcceptLosses};
-// A record lists only this many chores until one of the others is requested.
-inline constexpr std::size_t kThirdLevelChores = 3;
-inline constexpr std::size_t kFourthLevelChores = 5;
 
 // The container, epoch and sequence number of an object in long-term storage.
 using ObjectNumbers = std::array<std::uint64_t, 3>;
@@ -44,13 +38,6 @@ struct ByChore {
 
     T& operator[](Chore chore) { return all[static_cast<std::size_t>(chore)]; }
     const T& operator[](Chore chore) const { return all[static_cast<std::size_t>(chore)]; }
-    // How many items a record must list.
-    std::size_t listed() const {
-        const auto is_used = [](const T& one) { return one != T{}; };
-        if (std::any_of(all.begin() + kFourthLevelChores, all.end(), is_used)) return all.size();
-        if (std::any_of(all.begin() + kThirdLevelChores, all.end(), is_used)) return kFourthLevelChores;
-        return std::any_of(all.begin(), all.end(), is_used) ? kThirdLevelChores : 0;
-    }
     bool operator==(const ByChore&) const = default;
 };
 

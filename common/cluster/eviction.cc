@@ -11,7 +11,6 @@
 namespace millrace::cluster {
 
 WatchRing::WatchRing(const ClusterState& state) {
-    if (!allows(state.settings.level, feature::kEviction) && !MR_MUTANT("cluster.evicts_below_level_3")) return;
     std::map<std::string_view, std::set<NodeId>> zones;
     for (const auto& [id, member] : state.members) {
         zones[MR_MUTANT("cluster.watchers_ignore_zones") ? std::string_view{} : member.report.zone].insert(id);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The rules by which nodes evict a dead peer without waiting for its session (docs/internals/decisions/eviction.md).
-// They apply from feature level 3. Pure; any thread.
+// Pure; any thread.
 #pragma once
 
 #include <chrono>
@@ -22,7 +22,7 @@ inline constexpr std::uint32_t kWrongEvictionsMax = 3;
 inline constexpr std::chrono::hours kForgiveAfter{1};
 
 // The order in which nodes watch each other: a node's watchers follow it. Each zone is spread evenly over the ring, so
-// most watchers lie in other zones. The ring is empty below level 3.
+// most watchers lie in other zones.
 class WatchRing {
 public:
     WatchRing() = default;

@@ -15,7 +15,7 @@ namespace {
 // Node N lies in the zone that letter N names, and its registration is change 100 + N.
 ClusterState cluster_in_zones(const std::string& zones) {
     ClusterState state;
-    state.settings.level = kThirdLevel;
+    state.settings.level = kOldestLevel;
     for (NodeId id = 1; id <= zones.size(); ++id) {
         Member& member = state.members[id];
         member.id = id;

@@ -75,7 +75,7 @@ void Membership::count_evictions() {
     const bool is_registered = view_.is_registered_here(mine_.id);
     const bool was_registered =
         std::exchange(registered_in_, is_registered ? session : metadata::SessionId{}) == session;
-    if (is_registered || !was_registered || !allows(view_.state().settings.level, feature::kEviction)) return;
+    if (is_registered || !was_registered) return;
     MR_PROBE("cluster.eviction_was_wrong");
     MR_LOG_WARN("other nodes have evicted this one, because it did not answer them", {"node", mine_.id});
     ++evictions_;

@@ -2,7 +2,6 @@
 #include "common/cluster/node_report.h"
 
 #include <algorithm>
-#include <span>
 
 #include "common/cluster/records.h"
 
@@ -62,7 +61,7 @@ void set_report(records::NodeReport* record, const NodeReport& report) {
     record->set_roll_call(report.roll_call);
     record->set_zone(report.zone);
     record->set_unspread(report.unspread);
-    for (const ChoreReport& chore : std::span{report.chores.all}.first(report.chores.listed())) {
+    for (const ChoreReport& chore : report.chores.all) {
         records::NodeReport::Chore& row = *record->add_chores();
         row.set_request(chore.request);
         row.set_state(static_cast<records::NodeReport::Chore::State>(chore.state));

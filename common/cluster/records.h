@@ -43,10 +43,9 @@ ByChore<std::uint64_t> chores_of(const Record& record) {
     return requests;
 }
 
-// Leaves the field out before the first request, which needs level 3.
 template <class Record>
 void set_chores(Record& record, const ByChore<std::uint64_t>& requests) {
-    record.mutable_chores()->Assign(requests.all.begin(), requests.all.begin() + requests.listed());
+    record.mutable_chores()->Assign(requests.all.begin(), requests.all.end());
 }
 
 // `what` names the record in errors.

@@ -1,22 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/cluster/settings.h"
 
+#include "common/cluster/migrations.h"
 #include "common/cluster/records.h"
 
 namespace millrace::cluster {
 
-Result<void> check_level(std::uint32_t level, const std::string& cluster, Levels known) {
-    const std::string has = "it has feature level " + std::to_string(level);
-    if (level > known.newest) {
-        return Error{ErrorCode::kUnsupported, cluster + " belongs to a newer version of Millrace: " + has +
+Result<void> check_level(std::uint32_t level, const std::string& cluster) {
+    const std::string has = "feature level " + std::to_string(level);
+    if (level > kNewestLevel) {
+        return Error{ErrorCode::kUnsupported, cluster + " belongs to a newer version of Millrace: it has " + has +
                                                   ", and this version knows levels up to " +
-                                                  std::to_string(known.newest) + ". Upgrade this node"};
+                                                  std::to_string(kNewestLevel) + ". Upgrade this node"};
     }
-    if (level >= known.oldest) return ok();
-    return Error{ErrorCode::kUnsupported,
-                 cluster + " is too old for this version of Millrace: " + has + ", and this version needs level " +
-                     std::to_string(known.oldest) +
-                     ". Upgrade to a version in between, then run 'millrace cluster finish-upgrade'"};
+    if (level >= kOldestStoredLevel) return ok();
+    return Error{ErrorCode::kUnsupported, cluster + " has " + has + ", which no release of Millrace has written"};
 }
 
 std::string_view to_string(LogKind kind) {

@@ -16,19 +16,9 @@ namespace millrace::cluster {
 
 inline constexpr std::string_view kSettingsPath = "/cluster";
 
-using millrace::kFourthLevel;
-using millrace::kNewestLevel;
-using millrace::kOldestLevel;
-using millrace::kSecondLevel;
-using millrace::kThirdLevel;
-
-// The levels at which a process can work.
-struct Levels {
-    std::uint32_t oldest = kSecondLevel;
-    std::uint32_t newest = kNewestLevel;
-};
-// kUnsupported: the process is too old or too new for a cluster of this level. `cluster` names it in the message.
-Result<void> check_level(std::uint32_t level, const std::string& cluster, Levels known = {});
+// Checks the level of stored settings, which may lie below kOldestLevel.
+// kUnsupported: this version cannot open such a cluster. `cluster` names it in the message.
+Result<void> check_level(std::uint32_t level, const std::string& cluster);
 
 // Which bookies take new ledgers. The numbers are those of records::LogKind.
 enum class LogKind : std::uint8_t { kBookKeeper = 0, kBuiltIn = 1, kBoth = 2 };

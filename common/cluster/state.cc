@@ -67,14 +67,12 @@ NodeId ClusterState::leader() const {
 }
 
 std::string_view ClusterState::zone_of(NodeId node) const {
-    if (!allows(settings.level, feature::kZones)) return {};
     if (const Member* const running = member(node)) return running->report.zone;
     const auto known = map.zones.find(node);
     return known == map.zones.end() ? std::string_view{} : known->second;
 }
 
 std::uint32_t ClusterState::pace() const {
-    if (!allows(settings.level, feature::kLargeClusters)) return 1;
     const auto nodes = static_cast<std::uint32_t>(members.size());
     return std::clamp<std::uint32_t>((nodes + kNodesPerPace - 1) / kNodesPerPace, 1, kPaceMax);
 }

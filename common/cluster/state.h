@@ -109,7 +109,7 @@ struct ClusterState {
     bool may_have_containers(const Member& node) const;
     // The controller with the oldest registration. No older one can appear, so two never both believe that they lead.
     NodeId leader() const;
-    // The zone that counts for placement: the last one that the node reported. Empty below feature level 3.
+    // The zone that counts for placement: the last one that the node reported.
     std::string_view zone_of(NodeId node) const;
     // A node makes its periodic calls to all others this many times less often, so that it makes no more of them in a
     // large cluster than in one of kNodesPerPace nodes.

@@ -61,7 +61,7 @@ TEST(ClusterStateTest, TheStatusCountsEachContainerOnce) {
 
 ClusterState cluster_in_zones() {
     ClusterState state = moving_cluster();
-    state.settings = {.level = kThirdLevel, .log = LogKind::kBuiltIn, .copies = 3, .acks = 2};
+    state.settings = {.level = kOldestLevel, .log = LogKind::kBuiltIn, .copies = 3, .acks = 2};
     state.map.zones[3] = "c";
     for (auto& [id, member] : state.members) {
         member.report.zone = id == 1 ? "a" : "b";
@@ -86,9 +86,6 @@ TEST(ClusterStateTest, TheStatusExplainsWhyAZoneCouldBeMissed) {
     EXPECT_TRUE(zone_warnings(status_of(state)).at(0).starts_with("--zone is missing on node 2,"));
     state.settings.log = LogKind::kBoth;
     EXPECT_TRUE(zone_warnings(status_of(state)).at(0).starts_with("Apache's bookies have no zones"));
-    state.settings.level = kSecondLevel;
-    EXPECT_EQ(zone_warnings(status_of(state)), Lines{"zones have no effect before 'millrace cluster finish-upgrade'"});
-    EXPECT_EQ(state.zone_of(1), "");
 }
 
 TEST(ClusterStateTest, AZoneHasAPlainName) {
@@ -106,11 +103,8 @@ TEST(ClusterStateTest, RecordsWithoutTheNewerFieldsAreBelowTheOldestLevel) {
 
 TEST(ClusterStateTest, AProcessRefusesALevelThatItDoesNotKnow) {
     EXPECT_FALSE(check_level(1, "it").ok());
-    EXPECT_TRUE(check_level(2, "it").ok());
-    EXPECT_TRUE(check_level(2, "it", {2, 3}).ok());
-    EXPECT_TRUE(check_level(3, "it", {2, 3}).ok());
-    EXPECT_NE(check_level(4, "it", {2, 3}).error().detail().find("newer version"), std::string::npos);
-    EXPECT_NE(check_level(1, "it", {2, 3}).error().detail().find("finish-upgrade"), std::string::npos);
+    for (std::uint32_t level = 2; level <= kNewestLevel; ++level) EXPECT_TRUE(check_level(level, "it").ok()) << level;
+    EXPECT_NE(check_level(kNewestLevel + 1, "it").error().detail().find("newer version"), std::string::npos);
 }
 
 TEST(ClusterStateTest, TroublesAreCutBetweenCharacters) {

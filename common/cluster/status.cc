@@ -24,7 +24,7 @@ Status status_of(const ClusterState& state) {
     Status status;
     status.containers = state.containers();
     status.leader = state.leader();
-    status.level = std::max(state.settings.level, kSecondLevel);
+    status.level = state.settings.level;
     status.log = state.settings.log;
     status.roll_call = state.settings.roll_call;
     status.chores = state.settings.chores;
@@ -102,7 +102,7 @@ Result<Status> decode_status(const std::string& bytes) {
     for (const records::ClusterStatus::Place& row : record.places()) {
         status.places.push_back({row.server(), row.assigned(), row.pinned()});
     }
-    status.level = std::max(record.level(), kSecondLevel);
+    status.level = record.level();
     status.log = to_log_kind(record.log());
     status.roll_call = record.roll_call();
     status.chores = chores_of(record);

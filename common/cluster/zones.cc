@@ -32,8 +32,6 @@ std::vector<Zone> zones_of(const Status& status) {
 
 std::vector<std::string> zone_warnings(const Status& status) {
     if (zones_of(status).empty()) return {};
-    if (!allows(status.level, feature::kZones))
-        return {"zones have no effect before 'millrace cluster finish-upgrade'"};
     std::vector<std::string> without_zone;
     std::set<std::string> writable;
     for (const Status::Node& node : status.nodes) {

@@ -14,10 +14,7 @@ namespace {
 bool may_hold_groups(const Member& member) { return member.controller && member.state != NodeState::kLeaving; }
 
 // The controller with the highest claim holds the group. All nodes must compute the same numbers.
-std::uint64_t claim_on(std::uint32_t group, NodeId node, std::uint32_t level) {
-    if (!allows(level, feature::kLargeClusters)) {
-        return murmur3_x64_128(as_bytes(std::to_string(node) + " " + std::to_string(group % kCoarseNameGroups)), 0);
-    }
+std::uint64_t claim_on(std::uint32_t group, NodeId node) {
     // This is the last step of MurmurHash3, which is cheap enough for all groups and nodes.
     std::uint64_t hash = std::uint64_t{node} << 32 | group;
     hash = (hash ^ hash >> 33) * 0xff51afd7ed558ccd;
@@ -25,26 +22,26 @@ std::uint64_t claim_on(std::uint32_t group, NodeId node, std::uint32_t level) {
     return hash ^ hash >> 33;
 }
 
-using GroupWords = std::array<std::uint64_t, kNameGroups / kCoarseNameGroups>;
+constexpr std::uint32_t kGroupsPerWord = 64;
+using GroupWords = std::array<std::uint64_t, kNameGroups / kGroupsPerWord>;
 
-// Older controllers know only the coarse form, so use it whenever it says the same.
 void set_groups(records::LoadReport& record, const NameGroups& groups) {
     GroupWords words{};
     for (std::uint32_t group = 0; group < kNameGroups; ++group)
-        words[group / kCoarseNameGroups] |= std::uint64_t{groups[group]} << group % kCoarseNameGroups;
-    if (std::ranges::count(words, words.front()) == std::ssize(words)) return record.set_groups(words.front());
+        words[group / kGroupsPerWord] |= std::uint64_t{groups[group]} << group % kGroupsPerWord;
     record.mutable_fine_groups()->Assign(words.begin(), words.end());
 }
 
 Result<NameGroups> groups_of(const records::LoadReport& record) {
     GroupWords words{};
+    // A store of 0.6 sends only one word if all are equal.
     words.fill(record.groups());
     if (!record.fine_groups().empty() && record.fine_groups_size() != std::ssize(words))
         return Error{ErrorCode::kCorrupt, "the load report has a wrong number of groups"};
     std::ranges::copy(record.fine_groups(), words.begin());
     NameGroups groups;
     for (auto word = words.rbegin(); word != words.rend(); ++word)
-        groups = groups << kCoarseNameGroups | NameGroups{*word};
+        groups = groups << kGroupsPerWord | NameGroups{*word};
     return groups;
 }
 
@@ -59,7 +56,7 @@ const Member* holder_of(const ClusterState& state, std::uint32_t group) {
     std::uint64_t highest = 0;
     for (const auto& [id, member] : state.members) {
         if (!may_hold_groups(member)) continue;
-        const std::uint64_t hash = claim_on(group, id, state.settings.level);
+        const std::uint64_t hash = claim_on(group, id);
         if (hash < highest) continue;
         highest = hash;
         holder = &member;
@@ -68,21 +65,18 @@ const Member* holder_of(const ClusterState& state, std::uint32_t group) {
 }
 
 std::vector<NodeId> holders_of(const ClusterState& state) {
-    const std::uint32_t distinct =
-        !allows(state.settings.level, feature::kLargeClusters) ? kCoarseNameGroups : kNameGroups;
     std::vector<NodeId> holders;
-    std::vector<std::uint64_t> highest(distinct);
+    std::vector<std::uint64_t> highest(kNameGroups);
     for (const auto& [id, member] : state.members) {
         if (!may_hold_groups(member)) continue;
         holders.resize(kNameGroups);
-        for (std::uint32_t group = 0; group < distinct; ++group) {
-            const std::uint64_t hash = claim_on(group, id, state.settings.level);
+        for (std::uint32_t group = 0; group < kNameGroups; ++group) {
+            const std::uint64_t hash = claim_on(group, id);
             if (hash < highest[group]) continue;
             highest[group] = hash;
             holders[group] = id;
         }
     }
-    for (std::size_t group = distinct; group < holders.size(); ++group) holders[group] = holders[group - distinct];
     return holders;
 }
 
@@ -99,7 +93,7 @@ std::map<NodeId, LoadReport> divide(LoadReport report, const ClusterState& state
     for (std::uint32_t group = 0; group < kNameGroups; ++group) part_for(holders[group]).groups[group] = true;
     for (auto& [name, stream] : report.streams)
         part_for(holders[name_group_of(name)]).streams.emplace(name, std::move(stream));
-    if (allows(state.settings.level, feature::kPlacementByLoad)) part_for(state.leader()).work = std::move(report.work);
+    part_for(state.leader()).work = std::move(report.work);
     return parts;
 }
 

@@ -20,10 +20,8 @@ namespace millrace::cluster {
 // Millrace's own call on the controller's port.
 inline constexpr std::string_view kReportLoadMethod = "/millrace.Cluster/reportLoad";
 
-// Controllers divide the streams among themselves by groups of names. Below feature level 3, all groups with the same
-// remainder by kCoarseNameGroups have one holder.
+// Controllers divide the streams among themselves by groups of names.
 inline constexpr std::uint32_t kNameGroups = 1024;
-inline constexpr std::uint32_t kCoarseNameGroups = 64;
 using NameGroups = std::bitset<kNameGroups>;
 std::uint32_t name_group_of(const StreamName& stream);
 // Returns the controller responsible for a group, or null if no controller runs. When a controller joins or leaves,
@@ -64,7 +62,7 @@ struct LoadReport {
     bool operator==(const LoadReport&) const = default;
 };
 
-// One report for each controller that holds a group, and from feature level 3 for the leader.
+// One report for each controller that holds a group, and for the leader.
 std::map<NodeId, LoadReport> divide(LoadReport report, const ClusterState& state);
 
 // A controller sends this reply while none of its streams needs measurements.

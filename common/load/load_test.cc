@@ -19,9 +19,8 @@ LoadReport report_of(int streams) {
     return report;
 }
 
-void expect_one_lasting_holder(std::uint32_t level) {
+TEST(LoadReportTest, EachStreamGoesToOneControllerAndStaysThere) {
     ClusterState state;
-    state.settings.level = level;
     EXPECT_TRUE(divide(report_of(1), state).empty());
     for (const NodeId id : {1, 2, 3, 4}) {
         state.members[id].id = id;
@@ -44,13 +43,8 @@ void expect_one_lasting_holder(std::uint32_t level) {
         EXPECT_TRUE((three.at(node).groups & ~part.groups).none());
 }
 
-TEST(LoadReportTest, EachStreamGoesToOneControllerAndStaysThere) {
-    for (const std::uint32_t level : {kSecondLevel, kThirdLevel}) expect_one_lasting_holder(level);
-}
-
-ClusterState controllers_at(std::uint32_t level, NodeId count) {
+ClusterState controllers(NodeId count) {
     ClusterState state;
-    state.settings.level = level;
     for (NodeId id = 1; id <= count; ++id) {
         state.members[id].id = id;
         state.members[id].controller = Endpoint{"host", 9090};
@@ -59,7 +53,7 @@ ClusterState controllers_at(std::uint32_t level, NodeId count) {
 }
 
 TEST(LoadReportTest, AHundredControllersAllGetStreams) {
-    const ClusterState state = controllers_at(kThirdLevel, 100);
+    const ClusterState state = controllers(100);
     const auto parts = divide(report_of(0), state);
     ASSERT_EQ(parts.size(), 100u);
     for (const auto& [node, part] : parts) {
@@ -70,30 +64,11 @@ TEST(LoadReportTest, AHundredControllersAllGetStreams) {
     EXPECT_EQ(state.pace(), 4u);
 }
 
-// Older nodes compute the holders themselves, and read only these fields.
-TEST(LoadReportTest, BelowLevelThreeItHasTheOlderGroupsAndFields) {
-    const ClusterState state = controllers_at(kSecondLevel, 30);
-    EXPECT_EQ(state.pace(), 1u);
-    const auto claim = [](NodeId node, std::uint64_t group) {
-        return murmur3_x64_128(as_bytes(std::to_string(node) + " " + std::to_string(group)), 0);
-    };
-    std::size_t streams = 0;
-    std::uint64_t groups = 0;
-    for (const auto& [node, part] : divide(report_of(100), state)) {
-        records::LoadReport record;
-        ASSERT_TRUE(record.ParseFromString(encode(part)));
-        EXPECT_EQ(groups & record.groups(), 0u) << "a group has two holders";
-        groups |= record.groups();
-        streams += part.streams.size();
-        EXPECT_EQ(record.fine_groups_size() + record.work_size() + record.pace(), 0u);
-        for (const auto& [name, load] : part.streams) {
-            const std::uint64_t group = murmur3_x64_128(as_bytes(name.to_string()), 0) % 64;
-            EXPECT_EQ(record.groups() >> group & 1, 1u);
-            for (const auto& [other, member] : state.members) EXPECT_GE(claim(node, group), claim(other, group));
-        }
-    }
-    EXPECT_EQ(streams, 100u);
-    EXPECT_EQ(groups, ~std::uint64_t{0});
+TEST(LoadReportTest, OneWordMayStandForAllGroups) {
+    records::LoadReport record;
+    record.set_version(1);
+    record.set_groups(~std::uint64_t{0});
+    EXPECT_TRUE(decode_load_report(record.SerializeAsString()).value().groups.all());
 }
 
 TEST(LoadReportTest, AnIdleControllerGetsEachFifthEmptyReportAndAllOthers) {
@@ -135,7 +110,7 @@ void expect_decoder_survives(const Value& value, Decode decode) {
 
 TEST(LoadReportTest, DamagedRecordsAreErrorsOrOtherRecords) {
     expect_decoder_survives(report_of(3), decode_load_report);
-    LoadReport fine = divide(report_of(3), controllers_at(kThirdLevel, 2)).at(1);
+    LoadReport fine = divide(report_of(3), controllers(2)).at(1);
     fine.pace = 4;
     expect_decoder_survives(fine, decode_load_report);
     expect_decoder_survives(Heatmap{{{10, 20, {{{0, 0.25}, 1, 5, 500}, {{0.25, 1}, 3, 0, 0}}}, {20, 30, {{{0, 1}}}}}},

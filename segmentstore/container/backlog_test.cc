@@ -19,7 +19,6 @@ protected:
 
     void SetUp() override {
         options.storage = &storage;
-        options.tiering.level = [] { return kNewestLevel; };
         ASSERT_TRUE(open().ok());
         caches.back()->set_budget(2 * kMiB);
         storage.away(true);
@@ -150,15 +149,6 @@ TEST_F(BacklogTest, AWindowThatLeavesTheCacheHalfwayDoesNotKeepItsUploadWhileItW
     EXPECT_NE(container->tiering_trouble().find("other containers"), std::string::npos);
     others.reset();
     EXPECT_LE(drain(), 1.0);
-    expect_all_in_storage();
-}
-
-TEST_F(BacklogTest, AnOlderLevelGetsAnObjectForEachPart) {
-    options.tiering.level = [] { return kFourthLevel; };
-    ASSERT_TRUE(crash().ok());
-    write_in_turn(20, 20 * kMiB);
-    EXPECT_LE(drain(), 1.0);
-    EXPECT_GE(container->counts().windows, 2u);
     expect_all_in_storage();
 }
 

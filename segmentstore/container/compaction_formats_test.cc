@@ -80,7 +80,7 @@ ByteBuffer encode_whole(const container::Snapshot& snapshot) {
     ByteBuffer body;
     encode_snapshot_head(snapshot.head, body);
     for (const auto& row : snapshot.segments) encode_snapshot_segment(row, body, snapshot.head.version);
-    for (const auto& object : snapshot.objects) encode_snapshot_object(object, body, snapshot.head.version);
+    for (const auto& object : snapshot.objects) encode_snapshot_object(object, body);
     return body;
 }
 

@@ -52,7 +52,6 @@ class CompactionTest : public ContainerTest {
 protected:
     void SetUp() override {
         options.storage = &storage;
-        options.tiering.level = [this] { return allowed ? kNewestLevel : kSecondLevel; };
         ASSERT_TRUE(open().ok());
     }
     void TearDown() override {
@@ -146,23 +145,25 @@ protected:
     }
 
     storage::FakeStorage storage;
-    bool allowed = true;
 };
 
 class CompactionAtSize : public CompactionTest, public ::testing::WithParamInterface<int> {};
 INSTANTIATE_TEST_SUITE_P(Sizes, CompactionAtSize, ::testing::Values(1, 10));
 
 TEST_P(CompactionAtSize, StorageFollowsTheLiveBytesBesideAStreamThatStays) {
-    // The first half comes from a version that mixes both streams in each object.
+    // The first half has both streams in each object.
+    const std::uint64_t large_run_bytes = std::exchange(options.tiering.large_run_bytes, UINT64_MAX);
+    restart();
     const int windows = 6 * GetParam();
     std::string kept;
     for (int window = 0; window < windows; ++window) {
-        allowed = window >= windows / 2;
         write("busy", std::string(400 * kKiB, 'b'));
         write("kept", reading(0, window));
         kept += reading(0, window);
         end_window();
-        if (window == windows / 2 - 1) restart();
+        if (window != windows / 2 - 1) continue;
+        options.tiering.large_run_bytes = large_run_bytes;
+        restart();
     }
     ASSERT_EQ(container->truncate("busy", container->info("busy").length - 100 * kKiB).status, Status::kOk);
     world.run_for(1h);
@@ -373,25 +374,6 @@ TEST_F(CompactionTest, AJobThatLackedSpaceIsNoTroubleOnceItIsNotDue) {
     EXPECT_EQ(container->compaction_trouble(), "");
 }
 
-TEST_F(CompactionTest, NothingIsRewrittenUntilTheNewFormatsAreAllowed) {
-    allowed = false;
-    write("kept", "kept");
-    write("deleted", "a secret");
-    end_window();
-    ASSERT_EQ(container->remove("deleted").status, Status::kOk);
-    restart();
-    const Ticket ticket = container->erase_now();
-    world.run_for(48h);
-    EXPECT_NE(container->missing(ticket).find("finish-upgrade"), std::string::npos) << container->missing(ticket);
-    for (const auto& [name, bytes] : storage.objects()) {
-        const auto kind = tiering::decode_object_header(bytes.view().first(tiering::kObjectHeaderBytes))->kind;
-        EXPECT_TRUE(kind == tiering::ObjectKind::kData || bytes.view()[tiering::kObjectHeaderBytes] == std::byte{2});
-    }
-    allowed = true;
-    EXPECT_TRUE(completes(ticket));
-    EXPECT_FALSE(storage_has("secret"));
-}
-
 TEST_F(CompactionTest, ALostObjectIsNamedAndStopsNothingElse) {
     for (int window = 0; window < 3; ++window) {
         write("kept", reading(0, window));
@@ -515,8 +497,6 @@ TEST_P(CompactionRace, ASlowRecallDoesNotBringBackAnOldNumber) {
 
 TEST_P(CompactionRace, AnIndexIsAbandonedWhenAMergeTakesItsExtents) {
     plant("compaction.index_without_looking_again");
-    allowed = false;
-    options.tiering.fan_in = 2;
     options.tiering.large_run_bytes = 1;
     restart();
     for (int window = 0; window < 4; ++window) {
@@ -525,7 +505,8 @@ TEST_P(CompactionRace, AnIndexIsAbandonedWhenAMergeTakesItsExtents) {
         end_window();
     }
     storage.hold(true);
-    allowed = true;
+    options.tiering.fan_in = 2;
+    restart();
     ASSERT_TRUE(world.run_until([this] { return storage.held() == 1; }, 10min));
     ASSERT_EQ(container->merge("target", "source").status, Status::kOk);
     ASSERT_TRUE(commits(container->admitted()));

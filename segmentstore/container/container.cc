@@ -91,7 +91,7 @@ Task<Result<void>> Container::replay_log() {
     if (log_.has_lost_tail() || options_.is_restored) {
         topics_.skip_lost_offsets();
         if (table_.find(kDoubtNote)) (void)remove(kDoubtNote);
-        if (may_note_gaps()) (void)create_internal(kDoubtNote);
+        (void)create_internal(kDoubtNote);
     }
     if (log_.has_lost_tail()) mover_.flush(false);
     mover_.start(executor_, options_.storage != nullptr && !options_.read_only ? &gate_ : nullptr);

@@ -149,7 +149,7 @@ public:
     AttributeOutcome set_policy(std::string_view name, const ScalePolicy& policy);
     // Returns an offset such that all bytes stored at or after `time_ms` lie at or after it.
     AttributeOutcome offset_at(std::string_view name, std::int64_t time_ms) const;
-    bool may_use(Feature feature) const { return options_.tiering.level && allows(options_.tiering.level(), feature); }
+    bool may_use(Feature feature) const { return allows(options_.tiering.level(), feature); }
     // See LoadMeter::take().
     bool take_load(bool roll_call, const LoadVisitor& visit) { return !stopped_ && meter_.take(roll_call, visit); }
     // Adds bytes that go to a client to the load.
@@ -285,9 +285,6 @@ private:
     Outcome create_named(std::string_view name, const ScalePolicy& policy,
                          std::optional<TopicCreation> topic = {}) override;
     std::int64_t wall_ms(MonotonicTime now) override;
-    bool may_note_gaps() const override {
-        return options_.tiering.level && allows(options_.tiering.level(), feature::kContainedDamage);
-    }
     // Changes the admitted state, and queues the operation. REQUIRES: accept_operation() takes it.
     Lsn admit(const std::shared_ptr<Segment>& segment, Operation::What what, std::span<const Bytes> data = {},
               Operands operands = {}) override;

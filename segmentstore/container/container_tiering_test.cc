@@ -45,7 +45,7 @@ TEST_F(ContainerTieringTest, AWindowGoesToStorageAndTheLogIsTruncatedBehindIt) {
     add(block('a'));
     add("b");
     ASSERT_TRUE(snapshots(1));
-    EXPECT_EQ(storage.objects().size(), 2u) << "data and snapshot";
+    EXPECT_EQ(storage.objects().size(), 3u) << "data, and the snapshot with its copy";
     EXPECT_GT(disk.first, log::Index{1});
     EXPECT_FALSE(disk.anchor.empty());
     ASSERT_TRUE(crash().ok());
@@ -238,7 +238,7 @@ TEST_F(ContainerTieringTest, ADeletionWhileItsBytesAreWrittenLeavesNoObject) {
     ASSERT_TRUE(commits(removed.depends_on));
     storage.hold(false);
     ASSERT_TRUE(snapshots(1));
-    ASSERT_TRUE(world.run_until([this] { return storage.objects().size() == 1; }, 10s));  // only the snapshot remains
+    ASSERT_TRUE(world.run_until([this] { return storage.objects().size() == 2; }, 10s)) << "the snapshot and its copy";
 }
 
 TEST_F(ContainerTieringTest, AnObjectOfUnknownFateGoesThoughNothingIsWrittenInItsPlace) {
@@ -247,8 +247,9 @@ TEST_F(ContainerTieringTest, AnObjectOfUnknownFateGoesThoughNothingIsWrittenInIt
     ASSERT_TRUE(world.run_until([this] { return storage.objects().size() == 1; }, 10s));
     ASSERT_TRUE(commits(container->remove(kName).depends_on));
     ASSERT_TRUE(snapshots(1));
-    ASSERT_TRUE(world.run_until([this] { return storage.objects().size() == 1; }, 10s));
-    EXPECT_EQ(storage.objects().begin()->first.sequence, container->anchored_snapshot()->sequence);
+    ASSERT_TRUE(world.run_until([this] { return storage.objects().size() == 2; }, 10s));
+    const Anchor anchor = decode_anchor(disk.anchor.view()).value();
+    for (const auto& [name, bytes] : storage.objects()) EXPECT_TRUE(anchor.names({name.epoch, name.sequence}));
 }
 
 class SharedTieringTest : public ContainerTieringTest {
@@ -271,8 +272,8 @@ TEST_F(SharedTieringTest, WhatASuccessorTookAwayWhileItWasReadIsNoDamage) {
     add(block('a'));
     ASSERT_TRUE(snapshots(1));
     close();
-    const storage::ObjectName snapshot = storage.objects().rbegin()->first;
-    ASSERT_TRUE(world.run([&] { return storage.remove(snapshot); }).ok());
+    for (const ObjectId id : decode_anchor(disk.anchor.view()).value().objects())
+        ASSERT_TRUE(world.run([&] { return storage.remove(tiering::object_name(options.id, id)); }).ok());
     const auto damaged = open();
     ASSERT_FALSE(damaged.ok());
     EXPECT_TRUE(damaged.error().is(ErrorCode::kCorrupt)) << damaged.error().to_string();
@@ -484,7 +485,7 @@ TEST_F(ContainerTieringTest, ManyDeadObjectsGoInTheEnd) {
     ASSERT_EQ(container->remove(kName).status, Status::kOk);
     create("scope/stream/1.#epoch.0");
     container->tier_now();
-    EXPECT_TRUE(world.run_until([this] { return storage.objects().size() == 1; }, 60s)) << storage.objects().size();
+    EXPECT_TRUE(world.run_until([this] { return storage.objects().size() == 2; }, 60s)) << storage.objects().size();
 }
 
 }  // namespace

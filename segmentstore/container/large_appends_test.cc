@@ -92,8 +92,13 @@ TEST_F(LargeAppendsTest, ComeBackWholeFromTheCacheAndFromLongTermStorage) {
 }
 
 TEST_F(LargeAppendsTest, ABacklogPostponesSnapshotsUntilItEnds) {
-    container->tier_now();
-    world.run_for(1s);
+    // Only every second snapshot waits, and the next window gets such a one.
+    for (int window = 0; window < 2; ++window) {
+        add(100);
+        ASSERT_TRUE(commits(container->admitted()));
+        container->tier_now();
+        world.run_for(1s);
+    }
     const Container::Counts before = container->counts();
     // Each round takes more than half of the cache, and arrives while the previous one moves.
     for (int round = 0; round < 4; ++round) {

@@ -34,7 +34,6 @@ protected:
         options.tiering.window_bytes = std::uint64_t{2048} << random.between(0, 8);
         options.tiering.turn = {};
         draw_compaction(random, options.tiering);
-        if (!random.one_in(5)) options.tiering.level = [] { return kNewestLevel; };
         ASSERT_TRUE(open().ok());
     }
     void TearDown() override {
@@ -172,17 +171,15 @@ TEST_P(MergeWorkload, KeepsEveryByteInPlaceAndLeavesNothingBehind) {
         }
     }
     storage.hold(false);
-    if (options.tiering.level) {
-        ASSERT_TRUE(commits(container->admitted()));
-        if (random.one_in(2)) {
-            world.run_for(options.tiering.erase_within);
-        } else {
-            const Ticket ticket = container->erase_now();
-            ASSERT_TRUE(world.run_until([&] { return container->missing(ticket).empty(); }, 1min))
-                << container->missing(ticket);
-        }
-        expect_erased();
+    ASSERT_TRUE(commits(container->admitted()));
+    if (random.one_in(2)) {
+        world.run_for(options.tiering.erase_within);
+    } else {
+        const Ticket ticket = container->erase_now();
+        ASSERT_TRUE(world.run_until([&] { return container->missing(ticket).empty(); }, 1min))
+            << container->missing(ticket);
     }
+    expect_erased();
     world.run_for(1h);
     EXPECT_EQ(container->segments().size(), model.size()) << "tiering ends all merged sources";
     ASSERT_TRUE(crash().ok());
@@ -190,7 +187,7 @@ TEST_P(MergeWorkload, KeepsEveryByteInPlaceAndLeavesNothingBehind) {
 
     for (const auto& [name, segment] : model) ASSERT_EQ(container->remove(name).status, Status::kOk);
     world.run_for(1h);
-    EXPECT_EQ(storage.objects().size(), options.tiering.level ? 2u : 1u) << "only the snapshot and its copy";
+    EXPECT_EQ(storage.objects().size(), 2u) << "only the snapshot and its copy";
 }
 INSTANTIATE_TEST_SUITE_P(Seeds, MergeWorkload, sim::seeds(10), sim::seed_name);
 

@@ -27,7 +27,6 @@ class PastMachine {
 public:
     explicit PastMachine(std::uint64_t seed = 1) : world{seed} {
         options.storage = &storage;
-        options.tiering.level = [this] { return level; };
         restart();
     }
     ~PastMachine() {
@@ -77,7 +76,6 @@ public:
     }
 
     sim::World world;
-    std::uint32_t level = kThirdLevel;
     const std::shared_ptr<sim::MachineTime> machine = std::make_shared<sim::MachineTime>();
     sim::NodeClock clock{world.clock(), 1.0, machine};
     storage::FakeStorage storage;
@@ -115,8 +113,6 @@ std::string seek_under_jumps(std::uint64_t seed) {
             (void)m.container->truncate("s", start);
             m.world.run_for(6min);
         }
-        // Odd seeds finish an upgrade on the way, so that snapshots keep the peaks.
-        if (seed % 2 == 1 && round == static_cast<int>(seed % 16) / 2) m.level = kFourthLevel;
         if (random.one_in(4)) m.restart();
         for (int question = 0; question < 8; ++question) {
             const std::int64_t time = question == 0 ? true_now() : true_ms[random.between(0, true_ms.size())];
@@ -171,7 +167,7 @@ TEST(PastTimes, ARecentTimeNeedsNoStorageAndALostRunMakesNoPositionLate) {
     EXPECT_EQ(m.waiting("s", 1000, 1), 1u) << "without the run, a new writer would be a guess";
 }
 
-TEST(PastTimes, FromLevel4OnAStartReadsNoMarksAndStillKnowsPastWritersAndRecentTimes) {
+TEST(PastTimes, AStartReadsNoMarksAndStillKnowsPastWritersAndRecentTimes) {
     PastMachine m;
     m.retire("s", 0, 60);
     for (int mark = 0; mark < 5000; ++mark) {
@@ -185,8 +181,6 @@ TEST(PastTimes, FromLevel4OnAStartReadsNoMarksAndStillKnowsPastWritersAndRecentT
         m.world.run_for(1s);
         return m.storage.bytes_read() - before;
     };
-    EXPECT_GT(bytes_of_a_start(), 2u * 2 * 5000) << "a node of level 3 could not read the peaks";
-    m.level = kFourthLevel;
     EXPECT_LT(bytes_of_a_start(), 2u * 5000);
 
     const std::size_t reads = m.storage.reads();

@@ -16,7 +16,6 @@ protected:
 
     void SetUp() override {
         options.storage = &storage;
-        options.tiering.level = [this] { return level; };
         ASSERT_TRUE(open().ok());
         create(kNeighbour);
     }
@@ -122,7 +121,6 @@ protected:
     }
 
     storage::FakeStorage storage;
-    std::uint32_t level = kNewestLevel;
     int sealed = 0;
 };
 
@@ -146,17 +144,6 @@ TEST_F(ShelfTest, TenTimesTheSealedSegmentsCostAtMostHalfMore) {
     EXPECT_EQ(container->shelves().lent(), 0u);
     EXPECT_EQ(storage.written(), written);
     EXPECT_TRUE(check().unknown.empty());
-}
-
-TEST_F(ShelfTest, NothingIsShelvedBeforeLevelFour) {
-    level = kThirdLevel;
-    run_windows(50);
-    EXPECT_EQ(container->segments().size(), 151u);
-    EXPECT_EQ(snapshot().view()[tiering::kObjectHeaderBytes], std::byte{3});
-    level = kFourthLevel;
-    world.run_for(1h);
-    EXPECT_EQ(container->segments().size(), 65u);
-    EXPECT_EQ(snapshot().view()[tiering::kObjectHeaderBytes], std::byte{4});
 }
 
 TEST_F(ShelfTest, NoCallTakesAShelvedSegmentForAMissingOne) {

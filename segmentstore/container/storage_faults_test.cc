@@ -20,7 +20,6 @@ protected:
     void SetUp() override {
         bucket.allow_late_effects(world.executor(), world.clock());
         options.storage = client.get();
-        options.tiering.level = [] { return kNewestLevel; };
         ASSERT_TRUE(open().ok());
     }
     void plant(const char* mistake) {
@@ -285,7 +284,7 @@ TEST_F(BucketWithAQuota, StaysFullIfTheWindowsTakeWhatCompactionFrees) {
 
 TEST_P(FullStorage, AllDeadObjectsGoAlthoughNoWindowFits) {
     plant("container.removals_wait_for_window");
-    options.tiering.level = {};  // nothing joins the small objects
+    options.tiering.fan_in = 1000;  // nothing joins the small objects
     ASSERT_TRUE(crash().ok());
     for (int i = 0; i < 100; ++i) {
         write("a", std::string(5 * kKiB, 'a'));

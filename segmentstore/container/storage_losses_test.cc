@@ -48,7 +48,6 @@ class StorageLosses : public ContainerTest {
 protected:
     void SetUp() override {
         options.storage = &lagging;
-        options.tiering.level = [] { return kNewestLevel; };
         options.tiering.fan_in = 4;
         options.tiering.large_run_bytes = 1;  // nothing is joined, so the objects go into indexes
         options.tiering.past_bytes = 1 << 20;

@@ -145,13 +145,44 @@ TEST(Snapshot, ComesBackAsItWas) {
     EXPECT_EQ(decoded->objects, snapshot.objects);
 }
 
+// example_snapshot() as releases have written it, in the versions that are only read.
+constexpr const char* kSnapshotVersion1 =
+    "01000000280000000000000007000000000000002600000000000000d20400000000000002000000000000000100000000000000"
+    "01000000000000000e00732f742f302e2365706f63682e300500000001090000000000000001"
+    "1e000000000000000400000000000000630000000000000027000000000000001e000000000000000100000002000000"
+    "00000000000000000000000000000000ffffffffffffffff"
+    "03000000000000000100000000000000000000000000000040000000000000000a00000007000000"
+    "030000000000000001000000000000000a000000000000004a000000000000001400000007000000"
+    "02000000000000000e00732f742f312e2365706f63682e300000000000000000000000000000"
+    "000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000"
+    "03000000000000000100000000000000000102000000000000000000000000000000";
+constexpr const char* kSnapshotVersion2 =
+    "02000000280000000000000007000000000000002600000000000000d20400000000000002000000000000000100000000000000"
+    "01000000000000000e00732f742f302e2365706f63682e300500000001090000000000000001"
+    "1e000000000000000400000000000000630000000000000027000000000000001e000000000000000100000002000000"
+    "00000000000000000000000000000000ffffffffffffffff"
+    "03000000000000000100000000000000000000000000000040000000000000000a00000007000000"
+    "030000000000000001000000000000000a000000000000004a000000000000001400000007000000"
+    "040000000a0a041400"
+    "02000000000000000e00732f742f312e2365706f63682e300000000000000000000000000000"
+    "000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000"
+    "0000000000"
+    "03000000000000000100000000000000000102000000000000000000000000000000";
+
+TEST(Snapshot, Version2IsRead) {
+    const Snapshot decoded = decode_snapshot(from_hex(kSnapshotVersion2).view()).value();
+    EXPECT_EQ(decoded.head, (SnapshotHead{Lsn{40}, {log::Index{7}, Lsn{38}}, 1234, 2, 1, 2}));
+    EXPECT_EQ(decoded.segments, example_snapshot().segments);
+    EXPECT_EQ(decoded.objects, example_snapshot().objects);
+}
+
 TEST(Snapshot, InVersion1AllBytesHaveTheTimeOfTheLastChange) {
-    Snapshot old = example_snapshot();
-    old.head.version = 1;
-    old.segments[0].last_modified_ms = 7000;
-    const TimeIndex times = decode_snapshot(encoded(old).view()).value().segments[0].times;
-    EXPECT_EQ(times.offset_at(7000, 9000), 0);
-    EXPECT_EQ(times.offset_at(8000, 9000), 30);
+    Snapshot expected = example_snapshot();
+    expected.segments[0].times = {};
+    expected.segments[0].times.note(99, 30);
+    const Snapshot decoded = decode_snapshot(from_hex(kSnapshotVersion1).view()).value();
+    EXPECT_EQ(decoded.segments, expected.segments);
+    EXPECT_EQ(decoded.objects, expected.objects);
 }
 
 TEST(Snapshot, BytesAreThoseOfTheFormat) {
@@ -159,7 +190,7 @@ TEST(Snapshot, BytesAreThoseOfTheFormat) {
     ByteBuffer head;
     encode_snapshot_head({Lsn{40}, {log::Index{7}, Lsn{38}}, 1234, 2, 1}, head);
     EXPECT_EQ(to_hex(head.view()),
-              "02000000"
+              "03000000"
               "2800000000000000"
               "0700000000000000"
               "2600000000000000"
@@ -174,6 +205,10 @@ TEST(Snapshot, BytesAreThoseOfTheFormat) {
               "00"
               "01"
               "0200000000000000"
+              "0000000000000000"
+              "000000"
+              "0000000000000000"
+              "0000000000000000"
               "0000000000000000");
     EXPECT_EQ(to_hex(encode_anchor({object_of(9), Lsn{40}, 300, 0xAABBCCDD}).view()),
               "01"
@@ -205,9 +240,11 @@ TEST(Snapshot, NoCutAndNoFlippedBitIsMoreThanAnErrorOrAnotherSnapshot) {
 }
 
 TEST(Snapshot, SegmentsThatContradictThemselvesAreRefused) {
-    Snapshot gap = example_snapshot();
-    gap.segments[0].extents[1].offset = 11;
-    EXPECT_EQ(decode_snapshot(encoded(gap).view()).error().code(), ErrorCode::kCorrupt);
+    // Only the old versions store the offsets of extents.
+    constexpr std::size_t kSecondOffsetAt = 52 + 38 + 48 + 24 + 40 + 16;
+    ByteBuffer gap = from_hex(kSnapshotVersion2);
+    ASSERT_EQ(std::exchange(gap[kSecondOffsetAt], std::byte{11}), std::byte{10});
+    EXPECT_EQ(decode_snapshot(gap.view()).error().code(), ErrorCode::kCorrupt);
     Snapshot start = example_snapshot();
     start.segments[0].start_offset = 31;
     EXPECT_EQ(decode_snapshot(encoded(start).view()).error().code(), ErrorCode::kCorrupt);
@@ -216,7 +253,7 @@ TEST(Snapshot, SegmentsThatContradictThemselvesAreRefused) {
 TEST(Snapshot, OneFormOfEachIsAccepted) {
     const ByteBuffer body = encoded(example_snapshot());
     constexpr std::size_t kSealedAt = 52 + 8 + 2 + 14 + 4 + 1 + 8;
-    const std::size_t written_at = body.size() - 8 - 8 - 1;
+    const std::size_t written_at = body.size() - 27 - 8 - 8 - 1;
     ASSERT_EQ(body[kSealedAt], std::byte{1});
     ASSERT_EQ(body[written_at], std::byte{1});
     for (const std::size_t at : {std::size_t{0}, kSealedAt, written_at, written_at - 1}) {

@@ -42,7 +42,6 @@ public:
     virtual std::optional<Status> refusal() const = 0;
     virtual Status absence(std::string_view name) const = 0;
     virtual std::int64_t wall_ms(MonotonicTime now) = 0;
-    virtual bool may_note_gaps() const = 0;
     virtual Lsn admitted() const = 0;
     virtual Lsn admit(const std::shared_ptr<Segment>& segment, Operation::What what, std::span<const Bytes> data = {},
                       Operands operands = {}) = 0;

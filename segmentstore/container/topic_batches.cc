@@ -180,7 +180,7 @@ void TopicAdmission::skip_lost_offsets() {
         // records of the writers that followed it.
         if (!is_copy(table_.find(partition.open.front().name)->policy))
             leave_gap(partition);
-        else if (host_.may_note_gaps())
+        else
             admit_partition_change(partition, {.kind = PartitionChange::Kind::kOweGap});
     }
 }
@@ -192,10 +192,7 @@ void TopicAdmission::finish_copy(const Segment& segment) {
 
 void TopicAdmission::leave_gap(const Partition& partition) {
     const RecordOffset end{offset_behind_gap(partition.end.number(), clock_.wall_now().time_since_epoch().count())};
-    if (host_.may_note_gaps())
-        admit_partition_change(partition, {.kind = PartitionChange::Kind::kSkip, .start = partition.end, .end = end});
-    else
-        admit_partition_change(partition, {.end = end, .note = partition.note});
+    admit_partition_change(partition, {.kind = PartitionChange::Kind::kSkip, .start = partition.end, .end = end});
 }
 
 CopyOutcome TopicAdmission::copy_batches(std::string_view name, const CopiedBatches& copied) {
@@ -226,7 +223,7 @@ CopyOutcome TopicAdmission::copy_batches(std::string_view name, const CopiedBatc
     std::int64_t bytes = 0;
     std::vector<PartitionChange> gaps;
     const auto note_gap = [&](RecordOffset next) {
-        if (next - end >= kRecoveryOffsetGap && host_.may_note_gaps())
+        if (next - end >= kRecoveryOffsetGap)
             gaps.push_back({.kind = PartitionChange::Kind::kSkip, .start = end, .end = next});
     };
     for (const CheckedBatch& batch : copied.batches) {

@@ -168,10 +168,8 @@ TransactionOutcome TopicAdmission::end_transaction(std::string_view partition_na
         transaction.name.epoch = std::max(transaction.name.epoch, name.epoch);
         if (is_named && commit) {
             TopicTable::Memo& memo = table_.topics().memos[std::string{partition_name}];
-            // Stream readers would miss its records for now, and get later ones first. At a lower feature level nothing
-            // diverts, so the seal might never come.
-            if (awaits_seal(*partition, transaction) && host_.may_note_gaps() &&
-                !MR_MUTANT("topics.commit_before_seal")) {
+            // Stream readers would miss its records for now, and get later ones first.
+            if (awaits_seal(*partition, transaction) && !MR_MUTANT("topics.commit_before_seal")) {
                 if (!memo.diversion.commit_waits_since) memo.diversion.commit_waits_since = clock_.now();
                 return {Status::kConditionFailed, fact(topics.newest), TransactionCheck::kTooMany};
             }
@@ -297,7 +295,7 @@ bool TopicAdmission::is_diverted(std::string_view name, const Partition& partiti
     if (is_brisk(memo, transaction) || std::ranges::any_of(partition.transactions, is_later_and_stays)) return false;
     // Once a commit depends on the seal, the diversion goes on, also under a new owner.
     const auto waits = [&partition](const auto& one) { return awaits_seal(partition, one.second); };
-    return memo.diversion.takes_slow || (host_.may_note_gaps() && std::ranges::any_of(partition.transactions, waits));
+    return memo.diversion.takes_slow || std::ranges::any_of(partition.transactions, waits);
 }
 
 bool TopicAdmission::end_transactions_in(const Segment& segment) {

@@ -396,6 +396,8 @@ TEST_F(CoordinatorTest, AReaderNamesThePlaceOfADamagedChange) {
 TEST_F(CoordinatorTest, ALostObjectIsRewrittenFromMemory) {
     commit("g", 7);
     flush();
+    // With a cached copy, compaction would replace the object before the coordinator does.
+    caches.back()->set_budget(0);
     const container::ObjectId lost = container->find(kGroupSegment)->tiered.extents().front().object;
     ASSERT_TRUE(world.run([&] { return storage.remove(tiering::object_name(container->id(), lost)); }).ok());
     ASSERT_TRUE(world.run([&] { return container->check_storage(); }).ok());

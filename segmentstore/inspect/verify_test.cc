@@ -58,7 +58,6 @@ protected:
         options.storage = storage;
         options.tiering.window_bytes = 64 * 1024;
         if (compacts) {
-            options.tiering.level = [] { return kNewestLevel; };
             options.tiering.window_bytes = 4096;
             options.tiering.fan_in = 2;
             options.tiering.large_run_bytes = 1;
@@ -93,13 +92,16 @@ protected:
     VerifyReport report() {
         return world.run([&] { return verify(node.runtime(), kPlace); });
     }
-    // The data object comes before the snapshot, which is of the same epoch.
+    // The data object comes before the snapshot and its copy, which are of the same epoch.
     std::string object(std::size_t place) const {
         std::vector<std::string> objects;
         for (const std::string& file : node.disk().files()) {
             if (file.starts_with("/data/storage/0")) objects.push_back(file);
         }
         return objects.at(place);
+    }
+    void flip_both_snapshots() {
+        for (const std::size_t place : {1, 2}) node.disk().flip(object(place), 70, 1);
     }
     std::string journal_file() const {
         for (const std::string& file : node.disk().files()) {
@@ -156,7 +158,7 @@ TEST_F(VerifyTest, AWholeStoreIsClean) {
     EXPECT_THAT(clean.remarks, IsEmpty());
     EXPECT_EQ(clean.containers, 2u);
     EXPECT_EQ(clean.segments, 2u);
-    EXPECT_EQ(clean.objects, 2u);
+    EXPECT_EQ(clean.objects, 3u) << "one of data, a snapshot and its copy";
     EXPECT_GT(clean.object_bytes, 60'000u);
 }
 
@@ -183,19 +185,19 @@ TEST_F(VerifyTest, AFlippedBitInAFooterIsNamed) {
 }
 
 TEST_F(VerifyTest, AFlippedBitInASnapshotConcernsItsContainerOnly) {
-    node.disk().flip(object(1), 70, 1);
+    flip_both_snapshots();
     const VerifyReport damaged = report();
-    EXPECT_THAT(damaged.damage,
-                ElementsAre(AllOf(HasSubstr("container 0"), HasSubstr("snapshot")), HasSubstr("object 00000000/")));
+    EXPECT_THAT(damaged.damage, ElementsAre(AllOf(HasSubstr("container 0"), HasSubstr("snapshot")),
+                                            HasSubstr("object 00000000/"), HasSubstr("object 00000000/")));
     EXPECT_EQ(damaged.containers, 1u);
 }
 
 TEST_F(VerifyTest, AViewGetsFromAnotherOneWhatItCouldNotRead) {
-    node.disk().flip(object(1), 70, 1);
+    flip_both_snapshots();
     auto view = world.run([&] { return StoreView::open(node.runtime(), kPlace); });
     ASSERT_TRUE(view.ok()) << view.error().to_string();
     EXPECT_FALSE((*view)->whole());
-    node.disk().flip(object(1), 70, 1);
+    flip_both_snapshots();
     auto other = world.run([&] { return StoreView::open(node.runtime(), kPlace); });
     ASSERT_TRUE(other.ok()) << other.error().to_string();
     (*view)->complete_from(std::move(*other));

@@ -110,11 +110,6 @@ void SegmentRequests::on(wire::TruncateSegment message) {
     const ContainerHandle& container = shared_.container_for(message.segment);
     container::TruncateOutcome outcome;
     outcome.status = container::Status::kFull;
-    // Older nodes cannot replay a truncation beyond the end. The node may learn of a raised level after the controller.
-    if (!allows(shared_.options.level(), feature::kMirrors) && is_copy(container->info(message.segment).policy)) {
-        return replies_.send(error_message(message.request_id, message.segment, "copies need a higher feature level",
-                                           kUnspecifiedError));
-    }
     if (shared_.throttle.may_free()) outcome = container->truncate(message.segment, message.truncation_offset);
     return replies_.answer(container, outcome, reply_to<wire::SegmentTruncated>(message),
                            {message.request_id, message.segment, message.truncation_offset});

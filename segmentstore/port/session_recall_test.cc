@@ -22,7 +22,6 @@ protected:
         world_.run([this] { return container_->close(); });
         container::ContainerOptions options;
         options.storage = &storage_;
-        options.tiering.level = [] { return kNewestLevel; };
         options.tiering.past_bytes = 2;
         container_ = std::make_shared<container::Container>(world_.executor(), world_.clock(), tiered_log_, credits_,
                                                             cache_, options, nullptr);

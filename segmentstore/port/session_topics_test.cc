@@ -64,11 +64,7 @@ TEST_F(SessionTopicsTest, AnswersReadRecordsAlsoAfterAWait) {
     EXPECT_EQ(read_from(0), events_);
 }
 
-TEST_F(SessionTopicsTest, CreatesAndConfiguresAPartitionFromLevel4On) {
-    options_.level = [] { return kThirdLevel; };
-    send(client_, creation());
-    EXPECT_THAT(take_one<wire::ErrorMessage>(client_).message, HasSubstr("finish-upgrade"));
-    options_.level = [] { return kFourthLevel; };
+TEST_F(SessionTopicsTest, CreatesAndConfiguresAPartition) {
     const wire::UpdatePartition update{kRequest, kSegment, "", {.version = 1, .compacts = true}};
     send(client_, update);
     (void)take_one<wire::NoSuchSegment>(client_);

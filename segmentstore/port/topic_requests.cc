@@ -12,17 +12,6 @@
 
 namespace millrace::segmentstore {
 
-bool TopicRequests::refuse(const Asked& asked) {
-    if (replies_.refuse_non_stream(asked.segment, asked.request)) return true;
-    if (allows(shared_.options.level(), feature::kTopics)) return false;
-    // The node may learn of a raised level later than the controller, so the error must allow a retry.
-    replies_.send(error_message(asked.request, asked.segment,
-                                "topics need feature level " + std::to_string(feature::kTopics.level) +
-                                    ". Upgrade all nodes, and run 'millrace cluster finish-upgrade'",
-                                kUnspecifiedError));
-    return true;
-}
-
 void TopicRequests::refuse_argument(const ContainerHandle& container, const container::Dependency& on,
                                     const Asked& asked, const std::string& why) {
     replies_.reply(container, on, error_message(asked.request, asked.segment, why, kIllegalArgument), asked.segment);
@@ -30,7 +19,7 @@ void TopicRequests::refuse_argument(const ContainerHandle& container, const cont
 
 void TopicRequests::on(const wire::CreatePartitionSegment& message) {
     const Asked asked{message.request_id, message.segment};
-    if (refuse(asked)) return;
+    if (replies_.refuse_non_stream(asked.segment, asked.request)) return;
     const ContainerHandle& container = shared_.container_for(message.segment);
     container::Outcome outcome{container::Status::kFull, {}};
     if (shared_.deleted && shared_.deleted->contains(message.segment)) {
@@ -56,7 +45,7 @@ void TopicRequests::on(const wire::CreatePartitionSegment& message) {
 
 void TopicRequests::on(const wire::UpdatePartition& message) {
     const Asked asked{message.request_id, message.segment};
-    if (refuse(asked)) return;
+    if (replies_.refuse_non_stream(asked.segment, asked.request)) return;
     const ContainerHandle& container = shared_.container_for(message.segment);
     container::Outcome outcome{container::Status::kFull, {}};
     if (shared_.throttle.may_free())
@@ -78,12 +67,12 @@ void TopicRequests::spawn(UniqueFunction<Task<void>()> work) {
 }
 
 void TopicRequests::on(const wire::QueryPartition& message) {
-    if (refuse({message.request_id, message.segment})) return;
+    if (replies_.refuse_non_stream(message.segment, message.request_id)) return;
     spawn([this, container = shared_.container_for(message.segment), message] { return query(container, message); });
 }
 
 void TopicRequests::on(const wire::GetSegmentAttribute& message, RecordLookup lookup) {
-    if (refuse({message.request_id, message.segment})) return;
+    if (replies_.refuse_non_stream(message.segment, message.request_id)) return;
     const wire::QueryPartition asked{
         message.request_id, message.segment, "", {wire::PartitionQuery::Kind::kPositionOf}};
     spawn([this, container = shared_.container_for(message.segment), asked, lookup] {
@@ -125,7 +114,7 @@ Task<void> TopicRequests::query(ContainerHandle container, wire::QueryPartition 
 
 void TopicRequests::on(const wire::CopyBatches& message, const Permit& permit) {
     const Asked asked{message.request_id, message.segment};
-    if (refuse(asked)) return;
+    if (replies_.refuse_non_stream(asked.segment, asked.request)) return;
     if (permit.is_full() && !message.batches.empty()) return replies_.refuse_full(asked, permit);
     const ContainerHandle& container = shared_.container_for(message.segment);
     const Result<std::vector<container::CheckedBatch>> batches = topics::check_copied_batches(message.batches);

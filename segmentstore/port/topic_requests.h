@@ -69,8 +69,6 @@ private:
     Task<void> query(ContainerHandle container, wire::QueryPartition message, std::optional<RecordLookup> lookup = {});
     Task<void> raise_start(ContainerHandle container, std::string partition, std::int64_t start,
                            wire::BatchesCopied reply);
-    // Refuses a bad name, and any request of a cluster that is too old for topics. Returns true if it refused.
-    bool refuse(const Asked& asked);
     void refuse_argument(const ContainerHandle& container, const container::Dependency& on, const Asked& asked,
                          const std::string& why);
     Task<void> truncate(ContainerHandle container, topics::SegmentHandle segment, wire::RequestId request,

@@ -13,7 +13,7 @@ namespace millrace::container {
 
 namespace {
 
-// Version 2 adds the gaps, which exist only from feature level 5 on.
+// Version 2 adds the gaps.
 constexpr std::uint8_t kPartitionsVersion = 2;
 // This shares a byte with the number of gaps.
 constexpr std::uint8_t kOwesGap = 0x80;

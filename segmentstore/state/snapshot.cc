@@ -194,6 +194,7 @@ Result<Anchor> decode_anchor(ByteView bytes) {
 }
 
 void encode_snapshot_head(const SnapshotHead& head, ByteBuffer& bytes) {
+    MR_CHECK(head.version >= kCompactedSnapshotVersion);
     LittleEndianWriter out{bytes};
     out.u32(head.version);
     out.u64(head.lsn.number());
@@ -224,21 +225,8 @@ void encode_snapshot_segment(const SnapshotSegment& segment, ByteBuffer& bytes, 
         out.bytes(id.bytes);
         out.i64(value);
     }
-    MR_CHECK(version >= kCompactedSnapshotVersion || segment.past.empty());
     MR_CHECK(version >= kPartedSnapshotVersion || segment.parts.empty());
-    for (const TieredExtent& extent : segment.extents) {
-        if (version >= kCompactedSnapshotVersion) {
-            encode_listed_extent(extent, bytes);
-            continue;
-        }
-        MR_CHECK(!extent.is_page());
-        put_object(extent.object, out);
-        out.i64(extent.offset);
-        out.u64(extent.position);
-        out.u32(extent.length);
-        out.u32(extent.crc);
-    }
-    if (version == kVersionWithoutTimes) return;
+    for (const TieredExtent& extent : segment.extents) encode_listed_extent(extent, bytes);
     const std::string times = segment.times.encode();
     out.u32(static_cast<std::uint32_t>(times.size()));
     out.bytes(as_bytes(times));
@@ -248,7 +236,6 @@ void encode_snapshot_segment(const SnapshotSegment& segment, ByteBuffer& bytes, 
         out.i64(segment.merged->offset);
         out.u64(segment.merged->lsn.number());
     }
-    if (version < kCompactedSnapshotVersion) return;
     out.u32(static_cast<std::uint32_t>(segment.past.size()));
     for (const PastRun& run : segment.past) put_past_run(run, out);
     if (version >= kPartedSnapshotVersion) encode_snapshot_parts(segment.parts, bytes);
@@ -264,14 +251,13 @@ void encode_snapshot_parts(const std::vector<SnapshotPart>& parts, ByteBuffer& b
     }
 }
 
-void encode_snapshot_object(const ObjectTable::Object& object, ByteBuffer& bytes, std::uint32_t version) {
+void encode_snapshot_object(const ObjectTable::Object& object, ByteBuffer& bytes) {
     LittleEndianWriter out{bytes};
     put_object(object.id, out);
     out.u8(object.snapshot ? 1 : 0);
     out.u8(object.written ? 1 : 0);
     out.u64(object.live_extents);
     out.u64(object.dead_since.number());
-    if (version < kCompactedSnapshotVersion) return;
     out.u8(static_cast<std::uint8_t>(object.role));
     out.u8(object.level);
     out.u8(object.bulk ? 1 : 0);

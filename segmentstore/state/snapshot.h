@@ -22,8 +22,7 @@
 
 namespace millrace::container {
 
-inline constexpr std::uint32_t kSnapshotVersion = 2;
-// A container writes this version once it may compact.
+// The oldest version that is written. Versions 1 and 2 are only read.
 inline constexpr std::uint32_t kCompactedSnapshotVersion = 3;
 // A container writes this version only if it needs a part.
 inline constexpr std::uint32_t kPartedSnapshotVersion = 4;
@@ -86,16 +85,15 @@ struct SnapshotHead {
     std::int64_t wall_ms = 0;
     std::uint64_t segments = 0;
     std::uint64_t objects = 0;
-    std::uint32_t version = kSnapshotVersion;
+    std::uint32_t version = kCompactedSnapshotVersion;
     bool operator==(const SnapshotHead&) const = default;
 };
 
 // The body consists of a head, followed by as many segments and objects as the head states. From version 4 on,
 // a list of parts ends it.
 void encode_snapshot_head(const SnapshotHead& head, ByteBuffer& out);
-void encode_snapshot_segment(const SnapshotSegment& segment, ByteBuffer& out, std::uint32_t version = kSnapshotVersion);
-void encode_snapshot_object(const ObjectTable::Object& object, ByteBuffer& out,
-                            std::uint32_t version = kSnapshotVersion);
+void encode_snapshot_segment(const SnapshotSegment& segment, ByteBuffer& out, std::uint32_t version);
+void encode_snapshot_object(const ObjectTable::Object& object, ByteBuffer& out);
 void encode_snapshot_parts(const std::vector<SnapshotPart>& parts, ByteBuffer& out);
 // Returns nothing unless `bytes` is a list of objects in the form of version 3.
 std::optional<std::vector<ObjectTable::Object>> decode_snapshot_objects(ByteView bytes);

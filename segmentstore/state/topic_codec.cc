@@ -11,7 +11,7 @@ constexpr std::uint8_t kSettingCompacts = 1;
 constexpr std::uint8_t kSettingDeletes = 2;
 constexpr std::uint8_t kSettingLogAppendTime = 4;
 constexpr std::uint8_t kSettingKafkaHash = 8;
-// In the number of a truncation: the fields of feature level 5 follow.
+// In the number of a truncation: the rest of FrontTimes follows.
 constexpr std::uint64_t kLongTruncation = std::uint64_t{1} << 63;
 
 bool is_valid_range(const KeyRange& keys) { return keys.low >= 0 && keys.low < keys.high && keys.high <= 1; }

@@ -89,7 +89,7 @@ struct FrontTimes {
     // The segment alone cannot serve the events before this position, because a commit among them has lost its first
     // batches. Their records are not truncated.
     EventPosition skipped_until{};
-    // The rest needs feature::kWholeTopics. The front lists the positions of all records in this range.
+    // The front lists the positions of all records in this range. Both are 0 in a front that 0.5 has cleaned.
     EventPosition cleaned_from{};
     EventPosition cleaned_until{};
     bool is_uncut = false;   // only cleanings have moved the start, so it says nothing about the partition's
@@ -112,8 +112,8 @@ struct PartitionChange {
         kCommit = 2,  // this kind and the next end a transaction that is not open, so that no late begin opens it
         kAbort = 3,
         kRaise = 4,
-        kSkip = 5,    // no record gets the offsets from `start` up to `end`; from level 5
-        kOweGap = 6,  // see Partition::owes_gap; from level 5
+        kSkip = 5,    // no record gets the offsets from `start` up to `end`
+        kOweGap = 6,  // see Partition::owes_gap
     };
     static constexpr std::size_t kNoteBytesMax = 32;
 

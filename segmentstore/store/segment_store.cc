@@ -186,7 +186,7 @@ Task<Result<void>> SegmentStoreImpl::open_journal(GuardStorage guard) {
     co_await storage.keep_space(kStorageReserveBytes, options_.journal.keep_free_bytes);
     if (!opened.format.journal || opened.format.version != kStoreFormat) {
         // Record the journal before acknowledging any write. From now on the store refuses to start without it, and
-        // older versions refuse the directory, whose compacted objects they could not read.
+        // older versions refuse the directory, whose newer records they could misread.
         opened.format.version = kStoreFormat;
         opened.format.journal = journal_->store();
         MR_CO_TRY_VOID(co_await write_store_format(runtime_, options_.data_directory, opened.format));

@@ -85,7 +85,7 @@ struct SegmentStoreOptions {
     // age. A small journal.total_bytes_max lowers the size.
     std::uint64_t tiering_window_bytes = kTieringWindowBytes.initial;
     std::chrono::nanoseconds tiering_age_max = kTieringAgeMax.initial;
-    // Decides which formats the containers may write. Any thread that runs containers.
+    // The feature level, for the containers and the ports. Any thread that runs containers.
     FeatureLevel level = [] { return kNewestLevel; };
     std::uint64_t compaction_rate = kCompactionRate.initial;  // in bytes per second, for each loop
     std::chrono::nanoseconds compaction_grace = kCompactionGrace.initial;
@@ -124,8 +124,6 @@ struct SegmentStoreOptions {
     // While this returns true, appends wait, so that tiering gets the room that is left in the caller's logs. Any
     // thread that runs containers.
     std::function<bool()> logs_lack_room = nullptr;
-    // While this returns true, the records of compacted topics do not expire. Any thread that runs containers.
-    std::function<bool()> holds_retention = nullptr;
     // The data directory comes from a backup, so each container leaves a gap in the offsets of its topics.
     bool is_restored = false;
     // Lets a simulation see the entries of each log: the container uses the result in the place of its log.

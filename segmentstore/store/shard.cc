@@ -136,7 +136,6 @@ void Shard::make_host(log::Logs& logs, storage::ObjectStorage& storage, Containe
         cleaning.key_map_bytes = std::max(cleaning.key_map_bytes / 4 / commons_.container_loops, kKeyMapBytesMin);
         cleaning.large_map = &commons_.large_map;
     }
-    cleaning.holds_retention = options.holds_retention;
     cleaners_.reset(new topics::CleanerShared{runtime(), credits_, cache_.pace(), cleaning});
     host_options.cleaners = cleaners_.get();
     events.changed = [this, changed = std::move(events.changed)](ContainerId id) {

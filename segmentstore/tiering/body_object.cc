@@ -82,7 +82,7 @@ void encode_index_members(std::span<const container::ObjectTable::Object> member
     ByteBuffer list;
     for (container::ObjectTable::Object member : members) {
         member.live_extents = 0;
-        container::encode_snapshot_object(member, list, container::kCompactedSnapshotVersion);
+        container::encode_snapshot_object(member, list);
     }
     LittleEndianWriter{out}.u32(static_cast<std::uint32_t>(list.size()));
     out.append(list.view());

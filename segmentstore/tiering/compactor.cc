@@ -144,7 +144,7 @@ bool Compactor::note_lack_of_space(const CompactionJob& job, const Error& error)
 }
 
 std::optional<CompactionJob> Compactor::next_job() {
-    if (!parts_.is_allowed() || parts_.steps.container().full()) return std::nullopt;
+    if (parts_.steps.container().full()) return std::nullopt;
     const std::int64_t now = now_ms();
     follow_clock(now);
     std::erase_if(set_aside_, [this](const auto& entry) { return !is_in_use(entry.first); });

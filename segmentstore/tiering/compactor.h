@@ -41,7 +41,6 @@ public:
         Pace& pace;
         container::SegmentTable& table;
         container::ContainerMetrics& metrics;
-        std::function<bool()> is_allowed;
         // Called after each job, and when no job is left.
         std::function<void()> on_progress;
         std::function<bool()> needs_space;

@@ -108,7 +108,7 @@ bool Compactor::mend(std::set<ObjectId> objects) {
         if (!to_mend_.contains(id) && !to_reopen_.contains(id)) set_aside_.erase(id);
     }
     to_mend_ = std::move(objects);
-    if (!parts_.is_allowed() || !next_reopening()) return false;
+    if (!next_reopening()) return false;
     wake();
     return true;
 }

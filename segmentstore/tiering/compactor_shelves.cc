@@ -49,9 +49,7 @@ struct Compactor::ShelfDraft {
 };
 
 bool Compactor::may_shelve() const {
-    // Another node may have learnt first that the level allows it.
-    return !parts_.table.shelves().empty() || (parts_.table.size() >= options_.sealed_kept + options_.shelf_rows_min &&
-                                               options_.level && allows(options_.level(), feature::kShelvedSegments));
+    return !parts_.table.shelves().empty() || parts_.table.size() >= options_.sealed_kept + options_.shelf_rows_min;
 }
 
 std::optional<CompactionJob> Compactor::with_shelves(std::optional<CompactionJob> job) const {

@@ -49,7 +49,6 @@ bool has_long_passes(const container::SegmentTable& table, const TieringOptions&
 // An erasure may wait for a window, for half of its time, for the compactor's next look, for a snapshot and for the
 // grace. These limits leave a fifth of its time for the work itself.
 TieringOptions fit_into_erasure(TieringOptions options) {
-    if (!options.level) return options;
     options.max_age = std::min(options.max_age, options.erase_within / 16);
     options.grace = std::min(options.grace, options.erase_within / 8);
     return options;
@@ -65,8 +64,7 @@ Mover::Mover(ContainerId id, const Parts& parts, const TieringOptions& options)
       windows_{options_, parts.pace},
       snapshots_{parts.clock, parts.log, parts.storage, parts.table, steps_, turns_, options_},
       compactor_{{steps_, parts.clock, parts.log, parts.storage, parts.pace, parts.table, parts.metrics,
-                  [this] { return snapshots_.has_new_formats(); }, [this] { on_compacted(); },
-                  [this] { return needs_space(); }, [this] { on_no_space(); }},
+                  [this] { on_compacted(); }, [this] { return needs_space(); }, [this] { on_no_space(); }},
                  options_} {}
 
 Task<Result<void>> Mover::load_snapshot() {
@@ -308,7 +306,7 @@ void Mover::report_stored_bytes() {
 
 // A small window may still fit into a full storage. Each part adds a run for each segment.
 std::size_t Mover::window_parts_max() const {
-    if (needs_space() || !options_.level || !allows(options_.level(), feature::kDistantStorage)) return 1;
+    if (needs_space()) return 1;
     return std::clamp<std::size_t>(kMaxRuns / 8 / (parts_.table.untiered().size() + 1), 1, kWindowPartsMax);
 }
 
@@ -410,7 +408,7 @@ Task<Result<void>> Mover::write_and_commit(WindowWriter& window, WindowTiered& t
             co_await steps_.reached(TieringStep::kDataPlanned, MR_RARE("container.lingers_with_data_planned")));
         // Small runs get an object of their own, so that large objects die whole and need no join.
         // On a full storage, the second object could fail again and again, and waste the first each time.
-        const bool splits = snapshots_.has_new_formats() && parts_.clock.now() >= full_until_;
+        const bool splits = parts_.clock.now() >= full_until_;
         co_await window.prepare(splits ? options_.large_run_bytes : UINT64_MAX);
         MR_CO_TRY(auto writer, co_await fill_object(window, false, tiered.object));
         const auto store = [&](std::size_t side) {

@@ -29,8 +29,7 @@ void Mover::note_wishes() {
     }
     if (snapshot_due_) return;
     // No window follows in a quiet container, so dead objects need a snapshot of their own.
-    const bool is_quiet =
-        snapshots_.has_new_formats() && untiered_bytes_ == 0 && parts_.clock.now() >= proved_at_ + options_.max_age;
+    const bool is_quiet = untiered_bytes_ == 0 && parts_.clock.now() >= proved_at_ + options_.max_age;
     if (parts_.table.rearranged() > snapshots_.anchored_lsn() ||
         ((is_quiet || erasing_) && snapshots_.awaits_proof())) {
         snapshot_due_ = snapshot_postponed_ = true;
@@ -58,10 +57,7 @@ std::string Mover::missing(const Ticket& ticket) const {
     }
     if (count == 0) return {};
     if (count > kNamedMax) names += " and " + std::to_string(count - kNamedMax) + " more";
-    const std::string cause = !snapshots_.has_new_formats()
-                                  ? "compaction begins after 'millrace cluster finish-upgrade'"
-                              : trouble().empty() ? compactor_.trouble()
-                                                  : trouble();
+    const std::string cause = trouble().empty() ? compactor_.trouble() : trouble();
     return because((count == 1 ? "dead bytes remain in object " : "dead bytes remain in objects ") + names, cause);
 }
 

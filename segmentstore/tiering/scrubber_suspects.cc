@@ -246,8 +246,7 @@ Task<Result<bool>> Scrubber::examine() {
     std::ranges::sort(extents_, {}, [](const DamagedExtent& one) { return std::pair{one.key, one.extent.offset}; });
     for (const ObjectId id : suspects) {
         if (!damaged.contains(id)) damage.acquit(id);
-        if (options_.level && allows(options_.level(), feature::kContainedDamage))
-            container.set_note(container::note_of(id), damaged.contains(id));
+        container.set_note(container::note_of(id), damaged.contains(id));
     }
     parts_.metrics.damaged_objects.set(static_cast<double>(damaged.size()));
     if (const std::string now = report(); !now.empty() && now != before)

@@ -87,7 +87,7 @@ SnapshotEncoder::SnapshotEncoder(container::SegmentTable& table, container::LogP
     // The head precedes the rows, so a topic's segment gives the body a part too.
     const std::vector<container::SnapshotPart> parts = body_parts(table);
     if (!parts.empty()) head_.version = container::kPartedSnapshotVersion;
-    for (const auto& [id, object] : table_.objects().objects()) encode_snapshot_object(object, objects_, head_.version);
+    for (const auto& [id, object] : table_.objects().objects()) encode_snapshot_object(object, objects_);
     if (head_.version >= container::kPartedSnapshotVersion) encode_snapshot_parts(parts, objects_);
     table_.set_watcher(this);
 }

@@ -17,7 +17,7 @@ class SnapshotEncoder final : container::SegmentTable::Watcher {
 public:
     // A table with shelves or topics gets version 4, whatever `version` says.
     SnapshotEncoder(container::SegmentTable& table, container::LogPosition cursor,
-                    std::uint32_t version = container::kSnapshotVersion);
+                    std::uint32_t version = container::kCompactedSnapshotVersion);
     SnapshotEncoder(const SnapshotEncoder&) = delete;
     SnapshotEncoder& operator=(const SnapshotEncoder&) = delete;
     ~SnapshotEncoder();

@@ -63,9 +63,7 @@ Task<Result<void>> Snapshots::take(const container::LogPosition& newest_end) {
 }
 
 // On a full storage, a snapshot serves to free space, and a copy would take that space from other containers.
-bool Snapshots::wants_copy() const {
-    return options_.level && allows(options_.level(), feature::kContainedDamage) && !storage_->is_short_of_space();
-}
+bool Snapshots::wants_copy() const { return !storage_->is_short_of_space(); }
 
 Task<Result<ObjectId>> Snapshots::plan() {
     if (!planned_copy_ && wants_copy()) {
@@ -109,7 +107,7 @@ Task<Result<Snapshots::Unanchored>> Snapshots::store(const container::LogPositio
     MR_CO_TRY_VOID(
         co_await steps_.reached(TieringStep::kSnapshotStored, MR_RARE("container.lingers_with_snapshot_stored")));
     if (MR_MUTANT("container.remove_before_anchor") && anchored_) {
-        MR_CO_TRY_VOID(co_await storage_->remove(steps_.name_of(anchored_->snapshot)));
+        for (const ObjectId id : anchored_->objects()) MR_CO_TRY_VOID(co_await storage_->remove(steps_.name_of(id)));
     }
     co_return Unanchored{anchor, cursor};
 }
@@ -150,11 +148,8 @@ Task<Result<void>> Snapshots::store_copy(const Anchor& anchor, ObjectId copy, st
 }
 
 std::uint32_t Snapshots::version() const {
-    if (!has_new_formats()) return container::kSnapshotVersion;
     const auto has_runs = [](const auto& listed) { return listed.second.role == ObjectTable::Role::kPast; };
-    // The level that allows shelves allows every part of snapshot 4.
-    const bool keeps_peaks = options_.level && allows(options_.level(), feature::kShelvedSegments) &&
-                             std::ranges::any_of(table_.objects().objects(), has_runs);
+    const bool keeps_peaks = std::ranges::any_of(table_.objects().objects(), has_runs);
     return keeps_peaks ? container::kPartedSnapshotVersion : container::kCompactedSnapshotVersion;
 }
 
@@ -288,7 +283,6 @@ Task<Result<void>> Snapshots::load() {
     if (!restored) co_return std::move(restored).error().while_doing(what);
     anchored_ = anchor;
     truncated_through_ = head.cursor.lsn;
-    loaded_new_format_ = head.version >= container::kCompactedSnapshotVersion;
     co_return ok();
 }
 

@@ -48,10 +48,6 @@ public:
     container::Lsn anchored_lsn() const { return anchored_ ? anchored_->lsn : container::Lsn{}; }
     // The log has no operation up to this one any more.
     container::Lsn truncated_through() const { return truncated_through_; }
-    // Another node may have learnt first that the new formats are allowed, so a snapshot in them is proof too.
-    bool has_new_formats() const {
-        return loaded_new_format_ || (options_.level && allows(options_.level(), feature::kCompaction));
-    }
 
     // The objects that earlier owners planned may still appear until `end`, so they are removed now and again at `end`.
     void expect_late_objects_until(MonotonicTime end) { late_objects_end_ = end; }
@@ -100,7 +96,6 @@ private:
     MonotonicTime late_objects_end_;
     std::optional<MonotonicTime> grace_ends_;  // the earliest end, as of the last remove_dead()
     container::Lsn truncated_through_;
-    bool loaded_new_format_ = false;
 };
 
 }  // namespace millrace::tiering

@@ -59,8 +59,8 @@ struct TieringOptions {
     std::chrono::nanoseconds scrub_every{};
     std::uint64_t scrub_bytes_per_second = 1024 * 1024;
 
-    // Decides which formats the container may write. See feature::kCompaction; empty means never.
-    FeatureLevel level{};
+    // Decides which formats the container may write.
+    FeatureLevel level = [] { return kNewestLevel; };
     // Deleted and truncated bytes leave long-term storage within this time. It also limits max_age and grace.
     std::chrono::nanoseconds erase_within = std::chrono::hours{24};
     // An object that compaction has replaced stays this long, for backups and tools that follow an older snapshot.

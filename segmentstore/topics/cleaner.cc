@@ -4,7 +4,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/model/copy.h"
 #include "common/model/store_attributes.h"
 #include "common/runtime/beat.h"
 #include "common/runtime/mutant.h"
@@ -266,11 +265,6 @@ Task<Result<void>> Cleaner::clean(SegmentHandle segment, Urgency urgency) {
     const PartitionSettings settings = partition_of(container_, *segment).spec.settings;
     if (const container::Partition& partition = partition_of(container_, *segment);
         settings.compacts && partition.segments.size() + partition.shelved > 1) {
-        // Below that level, a cleaning would raise the partition's start above the older segments.
-        if (!container_.may_use(feature::kWholeTopics) &&
-            (partition.segments.front() != segment->key || partition.shelved > 0))
-            co_return Error{ErrorCode::kFailedPrecondition,
-                            "it follows other segments. Run 'millrace cluster finish-upgrade'"};
         if (partition.segments.back() == segment->key)
             MR_CO_TRY_VOID(co_await take_back_shelved(frames.partition, urgency));
         if (segment->committed.deleted) co_return ok();
@@ -340,27 +334,16 @@ CleaningRules Cleaner::rules_for(const container::Segment& segment, Urgency urge
     const container::SegmentFrames& frames = frames_of(segment);
     const SegmentHandle front = front_of(container_, segment);
     CleaningRules rules;
-    is_due = container_.may_use(feature::kWholeTopics) && (front || settings.compacts) &&
-             lacks_positions(container_, segment);
+    is_due = (front || settings.compacts) && lacks_positions(container_, segment);
     if (urgency != Urgency::kNow) rules.last = partition.end + -1;
     if (!has_clean_front(container_, segment)) return rules;
-    const std::int64_t now_ms = std::max<std::int64_t>(wall_ms(), 0);
-    // Without the margin, a front whose records expire one by one would be rewritten at every check.
-    const auto expire = [&](std::int64_t oldest_ms, std::int64_t life_ms) {
-        const std::int64_t margin_ms = urgency == Urgency::kRoutine ? life_ms / 4 : 0;
-        is_due = is_due || (oldest_ms > 0 && now_ms - oldest_ms - margin_ms >= life_ms);
-        return now_ms - life_ms;
-    };
-    // Once the controller can cut among cleaned records, it alone expires them, because only it knows the subscribers.
-    // It applies no retention to a sealed stream or a mirror's copy.
-    const bool has_retention =
-        !container_.may_use(feature::kOffsetCuts) && !partition.open.empty() && !is_copy(segment.policy);
-    const bool is_held = shared_.options.holds_retention && shared_.options.holds_retention();
-    if (has_retention && !is_held && settings.deletes && settings.retention_ms >= 0)
-        rules.records_expire_ms = expire(frames.front_times.cleaned_ms, settings.retention_ms);
     // A tombstone must stay while an older segment may have its key.
-    if (settings.compacts && frames.front_times.due_ms > 0 && !follows_uncleaned(container_, segment))
-        rules.tombstones_expire_ms = expire(frames.front_times.due_ms, settings.delete_retention_ms);
+    if (settings.compacts && frames.front_times.due_ms > 0 && !follows_uncleaned(container_, segment)) {
+        rules.tombstones_expire_ms = std::max<std::int64_t>(wall_ms(), 0) - settings.delete_retention_ms;
+        // Without the margin, a front whose tombstones expire one by one would be rewritten at every check.
+        const std::int64_t margin_ms = urgency == Urgency::kRoutine ? settings.delete_retention_ms / 4 : 0;
+        is_due = is_due || rules.tombstones_expire_ms >= frames.front_times.due_ms + margin_ms;
+    }
     if (settings.compacts && frames.front_times.due_ms == kOnlyLastIsDue && urgency != Urgency::kRoutine)
         is_due = is_due || urgency == Urgency::kNow || frames_of(*front).end.offset < partition.end;
     is_due = is_due || (urgency != Urgency::kRoutine && frames_of(*front).start.offset < frames.start.offset);

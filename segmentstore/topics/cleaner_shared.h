@@ -35,8 +35,6 @@ struct CleanerOptions {
     std::int64_t tail_bytes_min = 1024 * 1024;
     // See TieringOptions::turn.
     std::chrono::nanoseconds turn = std::chrono::microseconds{200};
-    // See SegmentStoreOptions::holds_retention.
-    std::function<bool()> holds_retention{};
     // A cleaning whose keys exceed key_map_bytes waits for this map, if there is one.
     LargeMap* large_map = nullptr;
     // Keys that exceed the map cost one bit for each record. Beyond this many, they cost another cleaning.

@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "segmentstore/topics/front_positions.h"
 #include "segmentstore/topics/key_map.h"
 #include "segmentstore/topics/large_map.h"
 #include "segmentstore/topics/testing/topic_rig.h"
@@ -10,9 +11,11 @@
 namespace millrace::topics {
 namespace {
 
+using ::testing::AllOf;
 using ::testing::ElementsAre;
 using ::testing::HasSubstr;
 using ::testing::IsEmpty;
+using ::testing::Not;
 
 constexpr std::int64_t kDayMs = 86'400'000;
 
@@ -177,20 +180,37 @@ TEST_F(CleanerTest, LeavesRetentionToAControllerThatCutsAtOffsets) {
     EXPECT_THAT(offsets(), ElementsAre(0));
 }
 
-TEST_F(CleanerTest, RetentionDropsCleanedRecordsByTheServersTimeAtTheFourthLevel) {
-    tiering.level = [] { return kFourthLevel; };
-    cleaning.check_every = 10min;
-    start({.compacts = true, .deletes = true, .retention_ms = kDayMs});
-    produce({{"old", "1", now_ms() + 100 * kDayMs}});
-    clean();
-    world.run_for(20h);
-    produce({{"new", "2", 0}});
-    clean();
-    world.run_for(11h);
-    EXPECT_THAT(offsets(), ElementsAre(1));
-    world.run_for(24h);
-    EXPECT_THAT(offsets(), IsEmpty());
-    EXPECT_EQ(container->counts().segments, 1u);
+// Version 0.5 cleaned into fronts whose batches have no list of positions.
+TEST_F(CleanerTest, GivesPositionsToTheRecordsOfAFrontWithoutLists) {
+    start({.compacts = true});
+    const TestRecords records{{"a", "replaced"}, {"b", "second"}, {"a", "third"}, {"c", "in the tail"}};
+    for (std::size_t i = 0; i < 3; ++i) produce({records[i]});
+    const TopicPlace end = frames().end;
+    const CleaningHooks hooks{[] { return false; }, [](std::int64_t) -> Task<void> { co_return; }};
+    {
+        FrontWriter writer{*shared, *container, segment(), {}, hooks};
+        for (const std::int64_t kept : {1, 2}) {
+            writer.add(fetch(kept, 1).pieces.at(0).view(), std::ssize(as_events(std::span{records}.subspan(kept, 1))),
+                       RecordOffset{kept}, now_ms(), false);
+        }
+        const TopicCut cut{end, end.event, RecordOffset{0}};
+        world.run([&] { return writer.finish(frames().start, cut, {}); }).value();
+    }
+    EXPECT_TRUE(lacks_positions(*container, *segment()));
+    produce({records[3]});
+    crash();
+    world.run_for(1min);
+
+    EXPECT_FALSE(lacks_positions(*container, *segment()));
+    EXPECT_THAT(offsets(), ElementsAre(1, 2, 3));
+    // The new positions lie just below those of the tail.
+    const auto read_from = [&](std::size_t first) {
+        const std::int64_t bytes = std::ssize(as_events(std::span{records}.first(3).subspan(first)));
+        return bytes_of(read(end.event.number() - bytes, 1000, ReadForm::kSparse));
+    };
+    EXPECT_THAT(read_from(0), AllOf(Not(HasSubstr("replaced")), HasSubstr("second"), HasSubstr("third")));
+    EXPECT_THAT(read_from(2), AllOf(Not(HasSubstr("second")), HasSubstr("third")));
+    EXPECT_EQ(bytes_of(read(end.event.number(), 1000)), as_events(std::span{records}.last(1)));
 }
 
 TEST_F(CleanerTest, AnErasureCoversRecordsThatCameDuringACleaning) {

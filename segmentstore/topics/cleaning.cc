@@ -113,21 +113,16 @@ private:
         MR_CO_TRY_VOID(co_await visit_ends(tail_, {true, until.stored, until.stored}, pass_commit));
         MR_CO_TRY_VOID(co_await copy(until));
         MR_CO_TRY_VOID(replaced_->check_walk(walked_));
-        if (positions_) {
-            MR_CO_TRY_VOID(co_await list_overhang(until, readable));
-            MR_CO_TRY_VOID(positions_->finish(readable, writer_->times()));
-            if (const std::size_t unlisted = positions_->unlisted(); unlisted > 0) {
-                MR_LOG_ERROR("stream readers miss cleaned records that Kafka's consumers get",
-                             {"segment", segment_->name}, {"records", unlisted}, {"advice", "write those keys again"});
-            }
+        MR_CO_TRY_VOID(co_await list_overhang(until, readable));
+        MR_CO_TRY_VOID(positions_->finish(readable, writer_->times()));
+        if (const std::size_t unlisted = positions_->unlisted(); unlisted > 0) {
+            MR_LOG_ERROR("stream readers miss cleaned records that Kafka's consumers get", {"segment", segment_->name},
+                         {"records", unlisted}, {"advice", "write those keys again"});
         }
         co_return switch_to({until, readable, start_.offset}, readable > until.event ? readable : EventPosition{0});
     }
 
     Task<Result<void>> begin_positions() {
-        // A node may learn of the level later than the container's previous owner.
-        if (!container_.may_use(feature::kWholeTopics) && tail_.state().front_times.cleaned_until == EventPosition{0})
-            co_return ok();
         positions_.emplace(*writer_, frames_of(*segment_));
         if (lacks_positions(container_, *segment_))
             MR_CO_TRY_VOID(co_await positions_->make_up_positions(tail_, front_));
@@ -322,9 +317,7 @@ private:
         // A record without a key is older than the topic's compaction. Kafka drops it too.
         if (!record.key || replaced_->is_replaced(*record.key, offset)) return false;
         if (!record.value && MR_MUTANT("topics.tombstone_goes_at_once")) return false;
-        if (!cleaned_ms) return true;
-        return *cleaned_ms > rules_.records_expire_ms &&
-               (record.value || *cleaned_ms > rules_.tombstones_expire_ms || offset == rules_.last);
+        return !cleaned_ms || record.value || *cleaned_ms > rules_.tombstones_expire_ms || offset == rules_.last;
     }
 
     // Returns false as the calls of StoredFrames do, and has no effect then.

@@ -28,8 +28,8 @@ struct CleaningRules {
     // The cleaning takes the frames before this position from the tail, or as many as its memory allows.
     // No transaction with a batch before it is open.
     StoredPosition until{};
-    // Records and tombstones go if they were first cleaned at or before these times.
-    std::int64_t records_expire_ms = -1;
+    // Tombstones go if they were first cleaned at or before this time. Only the controller expires other records,
+    // because only it knows the subscribers.
     std::int64_t tombstones_expire_ms = -1;
     // The record at this offset ends the partition. As in Kafka, it stays although it is an old tombstone.
     RecordOffset last{-1};

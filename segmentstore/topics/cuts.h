@@ -17,7 +17,6 @@ Task<Result<TopicCut>> find_cut(container::Container& container, SegmentHandle s
 Task<Result<TopicCut>> find_cut(container::Container& container, SegmentHandle segment, RecordOffset offset);
 // Like that, but stream clients also lose the earlier records of a transaction that commits after the offset, as far as
 // no remaining record precedes them. If frames are lost, it returns the latest earlier cut that needs no read.
-// REQUIRES: feature::kOffsetCuts, because an older cleaner would raise the partition's start to the commit.
 Task<Result<TopicCut>> find_cut_for_all(container::Container& container, SegmentHandle segment, RecordOffset offset);
 // Returns an offset at or below those of all events that end beyond the position, and of the open transactions.
 // kNoOffset: the segment has none.

@@ -32,9 +32,7 @@ public:
           kind_{seed % 8 == 0   ? kCopy
                 : seed % 4 == 3 ? kCompacted
                                 : kScaling},
-          scales_{kind_ == kScaling || seed % 8 == 7},
-          upgrades_{seed % 16 == 3} {
-        rig_.tiering.level = [this] { return level_; };
+          scales_{kind_ == kScaling || seed % 8 == 7} {
         if (std::getenv("MILLRACE_SEED") == nullptr) log_line::set_level(log_line::Level::kError);
         rig_.cache_bytes = one_in(2) ? 64 * 1024 : 16 << 20;
         rig_.tiering.sealed_kept = 0;
@@ -83,13 +81,12 @@ public:
         return *this;
     }
     ElasticModel& with_lookups() {
-        looks_up_ = !upgrades_;
+        looks_up_ = true;
         return *this;
     }
     // Returns the first violation, or nothing.
     std::string run() {
         for (int steps = 0; steps < 90 && violation_.empty(); ++steps) {
-            level_ = upgrades_ && !cuts_at_offsets_ && steps < 60 ? kFourthLevel : kNewestLevel;
             if (cuts_at_offsets_ && one_in(8)) one_in(2) ? retain() : cut_at_offset(between(start_, end_));
             ends_at_.emplace_back(rig_.now_ms(), end_);
             mix_.empty() ? step() : any_of(mix_)();
@@ -629,7 +626,7 @@ private:
             if (part.deleted) continue;
             event_bytes += std::ssize(part.bytes) - part.start;
             check_events(part, everywhere);
-            if (level_ == kNewestLevel && violation_.empty()) check_records(part, consumed);
+            if (violation_.empty()) check_records(part, consumed);
         }
         expect(described.event_bytes == event_bytes, "the partition has another size", event_bytes);
     }
@@ -697,8 +694,7 @@ private:
                 const std::size_t size = head.value_bytes.value_or(0);
                 if (head.size + size > rest.size()) break;
                 at += 8 + static_cast<std::int64_t>(size);
-                seen.emplace(upgrades_ ? 0 : at,
-                             std::string{head.key.value_or("")}.append(as_text(rest.subspan(head.size, size))));
+                seen.emplace(at, std::string{head.key.value_or("")}.append(as_text(rest.subspan(head.size, size))));
                 rest = rest.subspan(head.size + size);
             }
         }
@@ -710,7 +706,7 @@ private:
             const bool may_come = scales_ && event.offset >= expired_ && event.offset < start_;
             if (!must_come && !may_come) continue;
             const bool has_come =
-                !seen.extract({upgrades_ ? 0 : event.end, record.key.value_or("") + record.value.value_or("")}).empty();
+                !seen.extract({event.end, record.key.value_or("") + record.value.value_or("")}).empty();
             expect(has_come || !must_come, "a stream reader lacks a record", event.offset);
             if (has_come && looks_up_ && one_in(4))
                 check_lookups(segment, event.end - 8 - std::ssize(record.value.value_or("")), event.offset);
@@ -764,11 +760,9 @@ private:
         expect(verified.ok(), verified ? "" : verified.error().detail());
     }
 
-    std::uint32_t level_ = kNewestLevel;
     ElasticRig rig_;
     const Kind kind_;
     const bool scales_;
-    const bool upgrades_;       // the first cleanings list no positions
     std::int64_t expired_ = 0;  // the offset of the last cut, and that of the last one by a user
     std::int64_t deleted_ = 0;
     Random& random_ = rig_.world.random();

@@ -293,7 +293,6 @@ class KafkaTransactions : public ::testing::Test, public ElasticRig {
 protected:
     KafkaTransactions() {
         cleaning.check_every = 10min;
-        tiering.level = [] { return kNewestLevel; };
         start_with(1);
     }
     container::TransactionOutcome begin(const TransactionName& name) {

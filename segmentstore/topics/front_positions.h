@@ -18,7 +18,7 @@ using container::PlacedRecord;
 // Behaves like the calls of StoredFrames.
 bool read_positions(StoredFrames& front, const TopicPlace& place, const FrameHead& head,
                     std::vector<PlacedRecord>& records);
-// Whether a cleaning below feature::kWholeTopics has left records without positions.
+// Whether a cleaning of version 0.5 has left records without positions.
 bool lacks_positions(const container::Container& container, const container::Segment& segment);
 // Whether an accepted loss or a recovery has taken lists from the segment's front.
 bool has_lost_lists(const container::Container& container, const container::Segment& segment);

@@ -177,7 +177,7 @@ Task<Result<void>> FrontWriter::finish(TopicCut expected, TopicCut cut, EventPos
     // A user who has turned compaction off must not lose records to a cleaning that began before.
     if (!segment_->committed.deleted && partition_of(container_, *segment_).spec.settings != settings_)
         co_return Error{ErrorCode::kNotFound, "the topic's settings have changed during the cleaning"};
-    times_.is_uncut = container_.may_use(feature::kWholeTopics) && !segment_->topic->admitted.was_cut();
+    times_.is_uncut = !segment_->topic->admitted.was_cut();
     const container::Outcome switched =
         container_.topics().switch_front(*segment_, front_.get(), expected, cut, times_, !is_stored);
     if (switched.status == container::Status::kOk) front_ = nullptr;

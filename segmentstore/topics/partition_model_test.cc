@@ -223,7 +223,6 @@ private:
         const std::int64_t age_ms = rig_.now_ms() - entry.stored_ms;
         if (!has_compacted_ || entry.position >= first_position()) return false;
         if (!record.key || (!record.value && age_ms >= settings_.delete_retention_ms)) return true;
-        if (settings_.retention_ms >= 0 && age_ms >= settings_.retention_ms) return true;
         return std::any_of(list_.begin() + record.offset + 1, list_.end(),
                            [&](const Entry& later) { return later.record.key == record.key; });
     }

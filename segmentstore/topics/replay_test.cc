@@ -255,7 +255,7 @@ TEST_F(Replays, OfAPartitionAfterHundredsOfScales) {
 }
 
 TEST_F(Replays, OfASlowHistoryBeforeAndAfterCompaction) {
-    tiering.level = [] { return 1; };
+    const std::size_t fan_in = std::exchange(tiering.fan_in, 1000);
     crash();
     write_stream(8, 200, 2 * kKiB);
     restart_with(256 * kMiB);
@@ -265,7 +265,7 @@ TEST_F(Replays, OfASlowHistoryBeforeAndAfterCompaction) {
     EXPECT_LE(scattered.requests_per_mb, 1.2e6 / (16 * kKiB)) << "one for each window";
     EXPECT_LE(took, 200 * 40ms / 20);
 
-    tiering.level = [] { return kNewestLevel; };
+    tiering.fan_in = fan_in;
     crash();
     world.run_for(2h);
     restart_with(256 * kMiB);

@@ -31,14 +31,15 @@ ByteBuffer encode_image(const ContainerImage& image, const std::vector<container
     std::vector<container::SnapshotSegment> rows_with_parts;
     std::vector<container::SnapshotPart> parts;
     if (!image.topics.segments.empty()) image.topics.write(rows_with_parts = image.segments, parts);
-    const std::uint32_t version = parts.empty() ? container::kSnapshotVersion : container::kPartedSnapshotVersion;
+    const std::uint32_t version =
+        parts.empty() ? container::kCompactedSnapshotVersion : container::kPartedSnapshotVersion;
 
     ByteBuffer body;
     container::encode_snapshot_head(
         {image.lsn, {log::Index{1}, image.lsn}, image.wall_ms, image.segments.size(), objects.size(), version}, body);
     for (const container::SnapshotSegment& segment : parts.empty() ? image.segments : rows_with_parts)
         container::encode_snapshot_segment(segment, body, version);
-    for (const auto& [id, object] : objects) container::encode_snapshot_object(object, body, version);
+    for (const auto& [id, object] : objects) container::encode_snapshot_object(object, body);
     if (!parts.empty()) container::encode_snapshot_parts(parts, body);
     return body;
 }
@@ -76,6 +77,10 @@ Task<Result<Bytes>> store_image(storage::ObjectStorage& storage, storage::Object
     const Bytes body{encode_image(image, {id_of(name), id_of(copy)})};
     // Check now that a node could read it, while the old server's data still exists.
     MR_CO_TRY(const container::Snapshot decoded, container::decode_snapshot(body.view()));
+    // A snapshot omits the offsets of extents, so a gap would move the events before it.
+    constexpr auto kExtents = &container::SnapshotSegment::extents;
+    if (!std::ranges::equal(decoded.segments, image.segments, {}, kExtents, kExtents))
+        co_return Error{ErrorCode::kCorrupt, "the extents of a segment in " + name.to_string() + " have a gap"};
     MR_CO_TRY_VOID(container::SnapshotTopics::read(decoded));
     container::PastDigests digests;
     for (const container::SnapshotSegment& row : decoded.segments) MR_CO_TRY_VOID(restore_peaks(row, digests));

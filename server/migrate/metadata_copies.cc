@@ -145,15 +145,12 @@ Task<Result<void>> remove_unused_parts(storage::LongTermStorage& storage, std::v
 Task<Result<bool>> store_if_changed(Runtime runtime, storage::LongTermStorage& storage, CopyName name,
                                     MetadataCopy copy, bool is_all, const std::optional<MetadataCopy>& base) {
     PartWriter writer{storage, name};
-    records::ClusterSettings settings;
-    const bool may_split =
-        settings.ParseFromString(copy.settings) && allows(settings.version(), feature::kCopiesInParts);
     if (base && base->in_parts) {
         MR_CO_TRY_VOID(co_await writer.update(base->nodes, std::move(copy.nodes), is_all));
         copy.in_parts = true;
     } else {
         if (!is_all) copy.nodes = with_changes(base->nodes, std::move(copy.nodes));
-        copy.in_parts = may_split && stored_bytes(copy.nodes) > kCopyPartBytes;
+        copy.in_parts = stored_bytes(copy.nodes) > kCopyPartBytes;
         if (copy.in_parts) MR_CO_TRY_VOID(co_await writer.add(std::move(copy.nodes)));
     }
     if (copy.in_parts) copy.nodes = std::move(writer.parts);

@@ -19,7 +19,7 @@
 namespace millrace::migrate {
 
 inline constexpr std::size_t kCopiesKept = 24;
-// At feature level 3, a larger copy is stored in parts of about this size or less. Later copies share unchanged parts.
+// A larger copy is stored in parts of about this size or less. Later copies share unchanged parts.
 inline constexpr std::size_t kCopyPartBytes = 1024 * 1024;
 
 struct CopyName {

@@ -154,6 +154,14 @@ protected:
             .value();
 };
 
+TEST_F(StorageTest, AnImageWithAGapIsNotStored) {
+    ContainerImage image;
+    image.segments.push_back(segment_of(kSegment, 3, 0));
+    std::erase_if(image.segments[0].extents, [](const auto& extent) { return extent.offset == 100; });
+    const Result<Bytes> stored = world_.run([&] { return store_image(*storage_, {kId, OwnerEpoch{2}, 1}, image); });
+    EXPECT_THAT(stored.error().detail(), HasSubstr("gap"));
+}
+
 TEST_F(StorageTest, TheNewestOwnersNewestIntactSnapshotCounts) {
     store_snapshot(OwnerEpoch{2}, 1, "older");
     store_snapshot(OwnerEpoch{2}, 4, "newest");
@@ -184,7 +192,6 @@ TEST_F(StorageTest, ACompactedContainerIsSalvagedWithItsOldExtentsAndPastWriters
     container::AdmissionCredits credits{1 << 20};
     container::DataCache cache{1 << 20};
     container::ContainerOptions options{kId, storage_.get()};
-    options.tiering.level = [] { return kNewestLevel; };
     options.tiering.fan_in = 2;
     options.tiering.large_run_bytes = 1;
     options.tiering.past_bytes = 2;
@@ -221,7 +228,6 @@ TEST_F(StorageTest, ShelvedSegmentsAreSalvagedAndALostShelfCostsNoObject) {
     container::AdmissionCredits credits{1 << 20};
     container::DataCache cache{1 << 20};
     container::ContainerOptions options{kId, storage_.get()};
-    options.tiering.level = [] { return kNewestLevel; };
     options.tiering.sealed_kept = 0;
     container::Container source{node_.runtime().executor, node_.runtime().clock, log, credits, cache, options, nullptr};
     ASSERT_TRUE(world_.run([&] { return source.recover(); }).ok());

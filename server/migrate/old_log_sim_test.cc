@@ -114,7 +114,6 @@ private:
         sim::Node& machine = world_.add_node("p" + std::to_string(owners_.size()));
         Process& one = *owners_.emplace_back(new Process{{world_, machine, ensemble_, bookies_, options}});
         container::ContainerOptions tiered{kContainer, lost_.storage.get()};
-        if (compacts_) tiered.tiering.level = [] { return kNewestLevel; };
         tiered.tiering.fan_in = 2;
         tiered.tiering.grace = 1s;
         world_.run([&]() -> Task<void> {
@@ -279,7 +278,6 @@ private:
     std::map<std::string, Promised> promised_;
     std::int64_t counter_ = 0;
     const bool has_large_events_ = pick(5) == 0;
-    const bool compacts_ = pick(2) == 0;
 };
 
 class OldLogs : public sim::SeededTest {};

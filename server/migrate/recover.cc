@@ -245,8 +245,7 @@ private:
         co_return std::move(reconciled.nodes);
     }
 
-    void note_doubt(ContainerImage& image) const {
-        if (!allows(old_.version(), feature::kShareGroups)) return;
+    static void note_doubt(ContainerImage& image) {
         std::erase_if(image.segments, [](const auto& row) { return row.name == container::kDoubtNote; });
         add_empty_row(container::kDoubtNote, image);
     }

@@ -340,8 +340,7 @@ TEST_F(TopicRecovery, StreamClientsBeginBehindACommitThatHasLostBatches) {
 TEST_F(TopicRecovery, TakesSegmentsFromShelvesAndSurvivesALostOne) {
     stop();
     log_.emplace(disk_);
-    const container::TieringOptions shelving{
-        .level = [] { return kNewestLevel; }, .sealed_kept = 0, .shelf_rows_min = 1};
+    const container::TieringOptions shelving{.sealed_kept = 0, .shelf_rows_min = 1};
     owner_.emplace(node.runtime(), *log_, container::ContainerOptions{kContainer, storage.get(), shelving});
     ASSERT_TRUE(world.run([&] { return owner().recover(); }).ok());
     produce(2, 10);

@@ -5,7 +5,6 @@
 #include <string_view>
 #include <utility>
 
-#include "common/base/feature_level.h"
 #include "common/base/text.h"
 #include "segmentstore/log/ledger/bookies.h"
 #include "segmentstore/log/ledger/gone_bookies.h"
@@ -154,9 +153,6 @@ Task<Result<std::shared_ptr<ledger::BookieConnection>>> ClusterBookies::connect(
 Task<Result<std::shared_ptr<ledger::BookieConnection>>> ClusterBookies::open_lane(BookieId bookie,
                                                                                   ledger::LaneSite site) {
     if (auto local = connect_locally_ ? connect_locally_(bookie, &site.runtime) : nullptr) co_return local;
-    // An older bookie's limits on connections and memory leave no room for lanes.
-    if (is_built_in(bookie) && !allows(view_.state().settings.level, feature::kLanes))
-        co_return Error{ErrorCode::kUnsupported, "the cluster's feature level allows no lanes"};
     co_return co_await listed_->open_lane(std::move(bookie), site);
 }
 

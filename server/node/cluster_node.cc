@@ -123,7 +123,7 @@ Task<Result<void>> ClusterNode::run(std::function<void()> ready) {
     Result<void> result = ok();
     while (!ending_ && result) {
         // This node may have been cut off while the others finished an upgrade.
-        if (const std::uint32_t level = view_.state().settings.level; level > cluster::kNewestLevel) {
+        if (const std::uint32_t level = view_.state().settings.level; level > kNewestLevel) {
             result = cluster::check_level(level, "the cluster");
             break;
         }
@@ -215,10 +215,6 @@ Task<void> ClusterNode::wait_for_next_round() {
 }
 
 Task<Result<std::vector<bool>>> ClusterNode::ask_coordinator(StreamName stream, std::vector<std::string> segments) {
-    const auto is_below = [this] { return !allows(view_.state().settings.level, feature::kFirstUse); };
-    // A controller may have seen the level rise before this node.
-    if (is_below()) MR_CO_TRY_VOID(co_await view_.refresh(Deadline::after(runtime_.clock, std::chrono::seconds{3})));
-    if (is_below()) co_return std::vector<bool>(segments.size());
     if (controller_) co_return co_await controller_->allow_segments(std::move(stream), std::move(segments));
     if (auto answer = co_await controller::transactions::ask_holder(holders_, std::move(stream), std::move(segments)))
         co_return std::move(*answer);

@@ -78,7 +78,6 @@ Task<Result<Status>> ClusterOperator::wait_healthy(Deadline deadline) {
         };
         MR_CO_TRY(const Status fresh, co_await wait_until(answered, deadline));
         if (has_trouble(fresh)) continue;
-        if (!allows(fresh.level, feature::kStorageChecks)) co_return fresh;
         cluster::ChoreTally check{cluster::Chore::kCheck};
         const Result<Status> checked = co_await run_chore(check, deadline);
         if (is_refused(checked) || (!checked && deadline.passed(clock_))) co_return checked;

@@ -33,8 +33,8 @@ public:
     Task<Result<cluster::Status>> change(cluster::Change change);
     // Both outlast restarts of controllers and of ZooKeeper. kTimedOut names what is missing.
     Task<Result<cluster::Status>> wait_until(Condition condition, Deadline deadline);
-    // Does not trust the registration of a node that has just crashed: each node must answer a roll call. From
-    // level 4 on, the containers also check that long-term storage has what their next owners would need.
+    // Does not trust the registration of a node that has just crashed: each node must answer a roll call. The
+    // containers also check that long-term storage has what their next owners would need.
     Task<Result<cluster::Status>> wait_healthy(Deadline deadline);
     // Moves all data that was acknowledged before the call to long-term storage. kCorrupt: the storage has lost
     // objects.

@@ -33,7 +33,7 @@ struct DiskGuardOptions {
     bool is_dispensable = false;
     // Lift the doubt that has this number: --trust-disk.
     std::uint64_t trust = 0;
-    // The number of the cluster's logs; 0 if their records cannot note a lost tail yet.
+    // The number of the cluster's logs.
     std::uint32_t logs = 0;
     std::chrono::nanoseconds session_timeout = std::chrono::seconds{10};
     // See DiskRecord::birth. A copy made file by file has another one.

@@ -216,7 +216,7 @@ records::ClusterSettings new_cluster_settings(Runtime runtime, const ClusterRequ
     std::array<std::byte, 16> password{};
     random.fill(password);
     records::ClusterSettings settings;
-    settings.set_version(cluster::kNewestLevel);
+    settings.set_version(kNewestLevel);
     settings.set_cluster(std::string{as_text(id)});
     settings.set_created_ms(runtime.clock.wall_now().time_since_epoch().count());
     settings.set_containers(request.containers);

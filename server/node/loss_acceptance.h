@@ -41,7 +41,6 @@ public:
     bool is_removed(const ledger::BookieId& bookie) const override;
     bool has_same_disk(const ledger::BookieConnection& connection) const override;
     bool was_in_doubt(const ledger::BookieId& bookie) const override { return in_doubt_.contains(bookie); }
-    bool may_be_recorded() const override { return allows(view_.state().settings.level, feature::kContainedDamage); }
     void note_loss(ContainerId log, std::uint64_t dropped) override;
 
 private:

@@ -96,8 +96,7 @@ void PeerWatch::choose_peers() {
     const cluster::ClusterState& state = view_.state();
     const auto created = [](const auto& one) { return one.second.stat.created; };
     const bool has_same_members = std::ranges::equal(registrations_, state.members, {}, {}, created);
-    if (has_same_members && level_ == state.settings.level && evicted_ == state.map.evicted) return;
-    level_ = state.settings.level;
+    if (has_same_members && evicted_ == state.map.evicted) return;
     evicted_ = state.map.evicted;
     registrations_.clear();
     for (const auto& one : state.members) registrations_.push_back(created(one));

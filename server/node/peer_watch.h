@@ -57,10 +57,9 @@ private:
     const cluster::NodeId node_;
     const std::function<std::string()> node_token_;  // null without security
     NodeMetrics metrics_;
-    // The ring and the peers follow from these three.
+    // The ring and the peers follow from these two.
     std::vector<metadata::ChangeId> registrations_;
     std::map<cluster::NodeId, metadata::ChangeId> evicted_;
-    std::uint32_t level_ = 0;
     cluster::WatchRing ring_;
     std::map<metadata::ChangeId, PeerPtr> peers_;  // by registration
     bool evicting_ = false;

@@ -37,9 +37,7 @@ void TransactionHold::release() {
 }
 
 // Millrace's own Java client puts its name before that of the library.
-bool TransactionHold::concerns(const rpc::Request& create) const {
-    // Below level 3, a new transaction creates its segments and so waits for their stores by itself.
-    if (!allows(view_.state().settings.level, feature::kFirstUse)) return false;
+bool TransactionHold::concerns(const rpc::Request& create) {
     const auto agent = create.metadata.find("user-agent");
     return agent != create.metadata.end() && agent->second.starts_with("grpc-java");
 }

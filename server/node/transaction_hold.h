@@ -28,7 +28,7 @@ public:
     void release();
 
     // Whether wait() may delay this call of createTransaction.
-    bool concerns(const rpc::Request& create) const;
+    static bool concerns(const rpc::Request& create);
     // Waits while a segment of the stream is held, or its store does not answer. `look_up` answers getCurrentSegments
     // and getURI.
     Task<void> wait(const rpc::Handler& look_up, rpc::Request create);

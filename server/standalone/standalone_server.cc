@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/standalone/standalone_server.h"
 
-#include <atomic>
 #include <memory>
 #include <optional>
 #include <string>
@@ -27,7 +26,6 @@ namespace millrace::server {
 namespace {
 
 constexpr std::chrono::seconds kCheckSpaceEvery{1};
-constexpr std::chrono::seconds kFollowHoldEvery{1};
 constexpr std::chrono::minutes kCopyMetadataEvery{5};
 constexpr std::chrono::seconds kCopyMetadataRetry{1};
 
@@ -66,7 +64,6 @@ private:
     std::unique_ptr<metadata::EmbeddedMetadataStore> metadata_;
     std::optional<storage::StorageHistory> history_;  // empty if no copy of the directory can reach the storage
     RestoreWatch restore_{runtime_, settings_.data_dir->text};
-    std::atomic<bool> holds_retention_{parts_ == ServerParts::kAll};
     std::unique_ptr<segmentstore::SegmentStore> store_;
     std::optional<migrate::CopyKeeper> copy_keeper_;
     cluster::ChoreRunner chores_{runtime_, [this](cluster::Chore chore) { return begin_chore(chore); }};
@@ -122,7 +119,6 @@ Task<Result<void>> StandaloneServer::start() {
     MR_CO_TRY_VOID(co_await claim_storage());
     MR_CO_TRY(segmentstore::SegmentStoreOptions store_options, process_.complete(settings_.segment_store()));
     if (parts_ == ServerParts::kAll) store_options.ask_coordinator = controller::ask_through(controller_);
-    store_options.holds_retention = [this] { return holds_retention_.load(); };
     MR_CO_TRY(store_options.is_restored, co_await restore_.is_restored());
     auto store = co_await segmentstore::start_guarded(security_.data_runtime(), std::move(store_options),
                                                       std::bind_front(&StandaloneServer::guard, this));
@@ -189,7 +185,7 @@ Task<Result<std::unique_ptr<storage::LongTermStorage>>> StandaloneServer::guard(
                                     .place = history_place(data, place, runtime_.clock.boot_id()),
                                     .is_known_alone = storage::directory_of_place(place).empty(),
                                     .on_lost = [this](const Error& error) { ended_.set(error); }};
-    if (storage::directory_of_place(place).empty()) options.may_rest = [] { return true; };
+    options.may_rest = storage::directory_of_place(place).empty();
     history_.emplace(runtime_, std::move(opened), storage::keep_history_in_file(runtime_.disk, data),
                      std::move(options));
     MR_CO_TRY_VOID(co_await history_->admit());
@@ -208,10 +204,6 @@ Task<Result<void>> StandaloneServer::start_controller() {
                                                              std::move(options));
     if (!controller) co_return port_error("controller", settings_.controller_port, std::move(controller).error());
     controller_ = std::move(controller).value();
-    process_.repeat(kFollowHoldEvery, [this]() -> Task<void> {
-        holds_retention_ = !controller_->retention_trouble().empty();
-        co_return;
-    });
     load_reporter_.emplace(runtime_, *store_,
                            [this](const cluster::LoadReport& report) { controller_->report_load(report); });
     co_return ok();

@@ -104,8 +104,9 @@ ByteBuffer snapshot_body() {
         SegmentKey{1}, "s/t/0.#epoch.0", {5, 1, 9}, true, 30, 4, 1200, Lsn{39}, 20, {{writer(), 3}}, {}};
     segment.merged = {SegmentKey{9}, 100, Lsn{30}};
     segment.extents.push_back({{OwnerEpoch{3}, 1}, 4, 64, 16, 0x01020304});
-    encode_snapshot_segment(segment, body);
-    encode_snapshot_segment({SegmentKey{2}, "s/t/1.#epoch.0", {}, false, 0, 0, 1, Lsn{2}, 0, {}, {}}, body);
+    encode_snapshot_segment(segment, body, kCompactedSnapshotVersion);
+    encode_snapshot_segment({SegmentKey{2}, "s/t/1.#epoch.0", {}, false, 0, 0, 1, Lsn{2}, 0, {}, {}}, body,
+                            kCompactedSnapshotVersion);
     encode_snapshot_object({{OwnerEpoch{3}, 1}, false, true, 1, Lsn{}}, body);
     return body;
 }

@@ -22,7 +22,7 @@ ByteBuffer encoded_body(const Snapshot& snapshot) {
     container::encode_snapshot_head(snapshot.head, body);
     for (const auto& segment : snapshot.segments)
         container::encode_snapshot_segment(segment, body, snapshot.head.version);
-    for (const auto& object : snapshot.objects) container::encode_snapshot_object(object, body, snapshot.head.version);
+    for (const auto& object : snapshot.objects) container::encode_snapshot_object(object, body);
     if (snapshot.head.version >= container::kPartedSnapshotVersion)
         container::encode_snapshot_parts(snapshot.parts, body);
     return body;
@@ -35,7 +35,8 @@ void check_snapshot_body(ByteView bytes) {
         return;
     }
     MR_CHECK(decoded->head.segments == decoded->segments.size() && decoded->head.objects == decoded->objects.size());
-    MR_CHECK(std::ranges::equal(encoded_body(*decoded), bytes));
+    if (decoded->head.version >= container::kCompactedSnapshotVersion)
+        MR_CHECK(std::ranges::equal(encoded_body(*decoded), bytes));
     container::PastDigests digests;
     for (const container::SnapshotSegment& row : decoded->segments) {
         if (const Result<void> restored = restore_peaks(row, digests); !restored) check_refusal(restored.error());

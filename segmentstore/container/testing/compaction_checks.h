@@ -14,7 +14,7 @@ namespace millrace::container {
 
 using StoredObjects = std::map<storage::ObjectName, Bytes>;
 
-// Leaves the level to the caller. Derives the times from max_age.
+// Derives the times from max_age.
 inline void draw_compaction(Random& random, TieringOptions& options) {
     options.erase_within = options.max_age * static_cast<int>(random.between(16, 64));
     options.grace = random.one_in(2) ? std::chrono::nanoseconds{0} : options.max_age;

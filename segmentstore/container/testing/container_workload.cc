@@ -49,10 +49,6 @@ ContainerWorkload::ContainerWorkload(std::uint64_t seed, bool shelves) : world_{
         bucket_faults_ = {
             .unavailable_in = random.one_in(2) ? 20u : 0u, .late_in = random.between(3, 10), .late_max = 1s};
     }
-    // Some seeds never compact, and some begin with the objects and snapshots of an older version.
-    const std::uint64_t from_window = shelves || random.one_in(2) ? 0 : random.between(1, 40);
-    if (shelves || !random.one_in(5))
-        tiering_.level = [this, from_window] { return windows_ >= from_window ? kNewestLevel : kSecondLevel; };
 }
 
 ContainerWorkload::~ContainerWorkload() = default;

@@ -103,10 +103,6 @@ OwnersWorkload::OwnersWorkload(std::uint64_t seed, bool shelves) : world_{seed} 
     }
     draw_compaction(random, tiering_);
     if (random.one_in(4)) storage_->set_capacity(random.between(1, 8) * 256 * 1024, random.one_in(3) ? 0 : 128 * 1024);
-    // Some seeds never compact. In others the feature level rises while an owner runs.
-    const MonotonicTime from = world_.clock().now() + (shelves || random.one_in(2) ? 0us : some_time(300'000));
-    if (shelves || !random.one_in(5))
-        tiering_.level = [this, from] { return world_.clock().now() >= from ? kNewestLevel : kSecondLevel; };
 }
 
 OwnersWorkload::~OwnersWorkload() = default;
@@ -345,7 +341,7 @@ std::string OwnersWorkload::garbage(const Owner& owner) const {
 void OwnersWorkload::must_erase(const OwnerPtr& owner) {
     Container& container = *owner->container;
     // Requests that waited for a recall may still be admitted.
-    const auto is_idle = [&] { return tiering_.level() >= kThirdLevel && container.committed(container.admitted()); };
+    const auto is_idle = [&] { return container.committed(container.admitted()); };
     world_.run_for(100ms);
     world_.run_until(is_idle, 1s);
     if (world_.random().one_in(2)) {
@@ -414,7 +410,7 @@ void OwnersWorkload::finish(OwnerPtr owner) {
     if (owner->container->stopped()) owner->violation("it stopped though nothing was wrong");
     if (const std::string left = garbage(*owner); !left.empty())
         violation("object " + left + " is of no use and stays");
-    if (tiering_.level) must_erase(owner);
+    must_erase(owner);
     violation(history_.replay_problem(world_, *owner->container));
     end(owner);
     // Recover once more from the final state.

@@ -21,7 +21,6 @@ public:
     explicit TopicMachine(std::uint64_t seed = 1) : world{seed} {
         disk.exclusive = false;
         options.storage = &storage;
-        options.tiering.level = [] { return kNewestLevel; };
         MR_CHECK(open().ok());
     }
     TopicMachine(const TopicMachine&) = delete;

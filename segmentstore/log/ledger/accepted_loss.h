@@ -29,8 +29,6 @@ public:
     virtual bool has_same_disk(const BookieConnection& connection) const = 0;
     // Whether the bookie doubted its disk, and says "no such entry" only because the operator has ended that doubt.
     virtual bool was_in_doubt(const BookieId& bookie) const = 0;
-    // Whether the cluster's feature level allows LogRecord::lost_tail.
-    virtual bool may_be_recorded() const { return true; }
 
     // A takeover has ended the log on the strength of the acceptance. `dropped` counts the entries from the log's first
     // gap on. With 0, only entries that no remaining member knows of can be lost.

@@ -142,7 +142,6 @@ Task<Result<log::Index>> LedgerLog::find_gap(log::Index end) {
 
 // After the switch the log looks whole, and this owner may die before its container has acted on the loss.
 Task<Result<void>> LedgerLog::record_loss() {
-    if (!context_.options.accepted_loss->may_be_recorded()) co_return ok();
     while (!is_over()) {
         const Result<void> noted = co_await keeper_->call([](OwnedRecord& record) { return record.note_lost_tail(); });
         if (is_over()) break;

@@ -282,16 +282,14 @@ Task<void> StorageHistory::answer(HistoryListing listing) {
 }
 
 bool StorageHistory::is_calm() const {
-    return options_.may_rest && options_.may_rest() && !stopping_ && !behind_ && !is_asked_ &&
-           owed_ <= record().newest.number && runtime_.clock.now() >= std::max(extended_at_, stirred_at_) + kRestAfter;
+    return options_.may_rest && !stopping_ && !behind_ && !is_asked_ && owed_ <= record().newest.number &&
+           runtime_.clock.now() >= std::max(extended_at_, stirred_at_) + kRestAfter;
 }
 
 // The server creates its document and then lists, and an asker creates its question and then lists. So at least one
 // sees the other. Any doubt ends a rest, and so does a late removal.
 Task<bool> StorageHistory::listen() {
     const MonotonicTime began = runtime_.clock.now();
-    // A copy from before the upgrade may run a release that wakes nobody, so a link must outdate it first.
-    if (options_.may_rest && options_.may_rest() && !std::exchange(could_rest_, true)) note_change();
     if (rests_ && is_calm() && began < listened_at_ + kRestingPoll) {
         if (co_await folder_.has_rest(*rest_)) {
             heard_at_ = began;

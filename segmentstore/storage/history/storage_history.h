@@ -37,8 +37,8 @@ struct HistoryOptions {
     bool is_known_alone = false;
     // Runs once, when an admitted server has lost the storage. The server must stop acknowledging.
     std::function<void(const Error&)> on_lost = nullptr;
-    // Whether listings cost money, and all who may ask know how to wake a resting server. See HistoryFolder::wake().
-    std::function<bool()> may_rest = nullptr;
+    // Listings cost money, so an idle server rests until somebody wakes it. See HistoryFolder::wake().
+    bool may_rest = false;
 };
 
 class StorageHistory {
@@ -129,7 +129,6 @@ private:
     MonotonicTime retry_at_ = MonotonicTime::min();     // after a failure to extend
     std::shared_ptr<SharedCheck> next_check_;
     std::optional<std::uint64_t> rest_;  // the nonce of this server's document
-    bool could_rest_ = options_.may_rest && options_.may_rest();
     bool prepares_rest_ = false;
     bool rests_ = false;                               // a listing after the document's creation has found nothing new
     MonotonicTime stirred_at_ = runtime_.clock.now();  // the last reason not to rest

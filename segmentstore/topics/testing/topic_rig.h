@@ -153,7 +153,7 @@ public:
 
     sim::World world;
     std::size_t cache_bytes = 64 * 1024 * 1024;
-    container::TieringOptions tiering{.level = [] { return kNewestLevel; }, .grace = 1s};
+    container::TieringOptions tiering{.grace = 1s};
     CleanerOptions cleaning;
     bool is_restored = false;  // for the next open()
     log::FakeLogDisk disk;

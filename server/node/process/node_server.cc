@@ -2,7 +2,6 @@
 #include "server/node/process/node_server.h"
 
 #include <algorithm>
-#include <atomic>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -15,7 +14,6 @@
 #include "common/metadata/zookeeper/zookeeper_metadata_store.h"
 #include "common/telemetry/log.h"
 #include "controller/cluster/cluster_changes.h"
-#include "controller/retention/hold.h"
 #include "controller/server/cluster_share.h"
 #include "controller/store/bookmark_store.h"
 #include "segmentstore/storage/history/storage_history.h"
@@ -42,7 +40,6 @@ namespace {
 // Space reserved in long-term storage for operations that free space, as in a standalone server.
 constexpr std::uint64_t kStorageReserve = 128 * 1024 * 1024;
 constexpr std::uint64_t kStorageKeepFree = 64 * 1024 * 1024;
-constexpr std::chrono::seconds kReadHoldEvery{1};
 constexpr std::chrono::seconds kReportClockEvery{10};
 
 segmentstore::ClusterStoreOptions store_options(const NodeSettings& settings, Cluster joined, std::uint32_t id) {
@@ -106,7 +103,6 @@ private:
     Task<Result<void>> start_roles(Cluster joined, std::uint32_t id);
     std::uint64_t place() const;
     void warn_of_plain_bookies();
-    Task<void> follow_hold();
     Task<void> report_clock();
 
     ServerProcess& process_;
@@ -123,7 +119,6 @@ private:
     std::optional<DiskGuard> disk_;
     std::optional<storage::StorageHistory> history_;
     std::string awaits_storage_;  // why the start waits
-    std::atomic<bool> holds_retention_{true};
     std::optional<ClusterNode> node_;
     std::optional<migrate::CopyKeeper> copy_keeper_;
     std::optional<controller::ClusterChanges> group_changes_;
@@ -225,7 +220,7 @@ Task<Result<std::uint32_t>> NodeServer::identify(const Cluster& joined, std::opt
         MR_CO_TRY(id, co_await new_node_number(runtime_, sessions_, wanted));
     }
     disk.node = id;
-    if (allows(joined.settings.version(), feature::kContainedDamage)) disk.logs = joined.settings.containers();
+    disk.logs = joined.settings.containers();
     disk.place = place_;
     disk.on_lost = [this](const Error& error) {
         health_.stopping();
@@ -276,10 +271,7 @@ Task<Result<void>> NodeServer::guard_storage(Cluster& joined, std::uint32_t id) 
             health_.stopping();
             if (node_) node_->abort(error);
         }};
-    if (storage::directory_of_place(joined.storage->place()).empty())
-        options.may_rest = [this] {
-            return node_ && allows(node_->view().state().settings.level, feature::kDistantStorage);
-        };
+    options.may_rest = storage::directory_of_place(joined.storage->place()).empty();
     history_.emplace(runtime_, std::move(joined.storage),
                      keep_history_in_zookeeper([this] { return sessions_.current(); }), std::move(options));
     const auto attempt = [this](metadata::MetadataStore&) -> Task<Result<void>> {
@@ -323,8 +315,6 @@ Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
         bookie.apache_network = &security_.apache_network(settings_.bookkeeper_tls->word == "on");
         segmentstore::ClusterStoreOptions store = store_options(settings_, std::move(joined), id);
         MR_CO_TRY(store.store, process_.complete(std::move(store.store), /*has_bookie=*/true));
-        store.store.holds_retention = [this] { return holds_retention_.load(); };
-        process_.repeat(kReadHoldEvery, [this] { return follow_hold(); });
         if (!settings_.is_controller) process_.repeat(kReportClockEvery, [this] { return report_clock(); });
         Result<void> started = co_await node_->start_store(std::move(store), std::move(bookie));
         if (!started) co_return process_.store_error(started.error());
@@ -341,14 +331,6 @@ Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
         group_changes_.emplace(runtime_.clock, process_.rpc(), node_->view());
     }
     co_return ok();
-}
-
-// Only a recovery begins a hold, so one that has ended costs no further request.
-Task<void> NodeServer::follow_hold() {
-    if (!holds_retention_ || ending_) co_return;
-    const std::shared_ptr<metadata::MetadataStore> session = sessions_.current();
-    const auto found = co_await session->stat(std::string{controller::retention::Hold::kPath});
-    if (found && !*found) holds_retention_ = false;
 }
 
 // A controller shows the leader its wall clock in each round of retention.

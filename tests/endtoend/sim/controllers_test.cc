@@ -59,17 +59,15 @@ protected:
 
 TEST_F(Controllers, EachTruncatesItsShareAndTheOthersTakeOverFromADeadOne) {
     start(3min);
-    // At level 2, a paused node keeps its share for as long as its session lasts.
-    set_level(cluster::kSecondLevel);
     world_.run_for(5s);
     const std::size_t of_the_leader = held_by(1);
     ASSERT_GT(of_the_leader, 0u);
+    // A node that answers its peers keeps its share for as long as its session lasts.
     nodes_->keep_sessions();
-    nodes_->machine(1).pause();
+    nodes_->cut_from_zookeeper(1, 11min);
     world_.run_for(10min);
     EXPECT_EQ(truncations(), kStreams - of_the_leader);
 
-    nodes_->machine(1).resume();
     nodes_->expire_session(1);
     nodes_->kill(1);
     world_.run_for(10min);
@@ -118,7 +116,7 @@ TEST_F(Controllers, IdleStreamsAreNotCheckedUntilTheyGrowOrChangeOrComeOfAge) {
     EXPECT_EQ(emptied(), kStreams);
 }
 
-TEST_F(Controllers, RecognizeARepeatedCreateAfterARestartFromTheFifthLevel) {
+TEST_F(Controllers, RecognizeARepeatedCreateAfterARestart) {
     namespace api = io::pravega::controller::stream::api::grpc::v1;
     start_with({}, {.serves_tables = true});
     // Returns how many of a scope, a stream and a table count as created.
@@ -144,11 +142,7 @@ TEST_F(Controllers, RecognizeARepeatedCreateAfterARestartFromTheFifthLevel) {
                call("createStream", stream, api::CreateStreamStatus{}) +
                call("createKeyValueTable", table, api::CreateKeyValueTableStatus{});
     };
-    set_level(kFourthLevel);
-    restart_all();
-    EXPECT_EQ(create("old", 7), 3);
-    set_level(kFifthLevel);
-    world_.run_for(2s);
+    EXPECT_EQ(create("old", 0), 3);
     EXPECT_EQ(create("new", 7), 3);
     restart_all();
     EXPECT_EQ(create("new", 7), 3);

@@ -41,19 +41,8 @@ protected:
         for (const char* other : {"client", "node1", "node2", "node3"}) world_.network().cut(host(node), other);
         nodes_->kill(node);
     }
-    void set_level(std::uint32_t level) {
-        NodesFixture::set_level(level);
-        world_.run_for(1s);
-    }
 
     // Each scenario returns the number of evictions.
-    std::uint64_t kill_at_level_2() {
-        start();
-        set_level(cluster::kSecondLevel);
-        nodes_->kill(3);
-        world_.run_for(10s);
-        return evictions();
-    }
     std::uint64_t pause_briefly() {
         start();
         for (std::uint32_t round = 0; round < 12; ++round) {
@@ -176,16 +165,6 @@ TEST_F(Eviction, NodesWithOneRoleWatchEachOther) {
     start(3, {.machines = {{.store = false}, {.store = false}, {.controller = false}}});
     nodes_->kill(1);
     EXPECT_TRUE(within(5s, [this] { return nodes_->state().leader() == 2; }));
-}
-
-TEST_F(Eviction, WaitsForLevel3) {
-    EXPECT_EQ(kill_at_level_2(), 0u);
-    set_level(cluster::kThirdLevel);
-    EXPECT_TRUE(writes_within(1s));
-}
-TEST_F(Eviction, NoticesAnEvictionAtLevel2) {
-    const sim::ScopedMutant mutant{"cluster.evicts_below_level_3"};
-    EXPECT_GT(kill_at_level_2(), 0u);
 }
 
 TEST_F(Eviction, SparesNodesThatPauseBriefly) { EXPECT_EQ(pause_briefly(), 0u); }

@@ -17,7 +17,7 @@ namespace {
 using namespace std::chrono_literals;
 namespace segments = controller::segments;
 
-enum class Pause : std::uint8_t { kBeforeTickets, kBeforeCreation, kOver };
+enum class Pause : std::uint8_t { kBeforeTickets, kBeforeCreation, kWithoutTickets, kOver };
 
 // Passes creations on after a pause, and loses all other calls.
 class LateSegments final : public segments::Segments {
@@ -33,6 +33,10 @@ public:
 
     Task<Result<segments::Tickets>> tickets(std::vector<std::string> names, Deadline) override {
         const Deadline deadline = co_await pass(Pause::kBeforeTickets, names.front());
+        if (pause_ == Pause::kWithoutTickets) {
+            pause_ = Pause::kBeforeCreation;
+            co_return segments::Tickets{};
+        }
         co_return co_await real_.tickets(names, deadline);
     }
     Task<Result<void>> create(std::string segment, segments::CreateOptions options, Deadline) override {
@@ -173,12 +177,10 @@ private:
 };
 
 // This also proves that the other tests reach the race.
-TEST_F(LateCreation, SucceedsAtALevelWithoutTickets) {
-    set_level(kFourthLevel);
-    restart_all();
-    EXPECT_TRUE(accepts_an_event(create_stream_late(Pause::kBeforeCreation, false)));
-    EXPECT_TRUE(exists(create_stream_late(Pause::kBeforeCreation, true)));
-    EXPECT_TRUE(exists(create_table_late(Pause::kBeforeCreation, false)));
+TEST_F(LateCreation, SucceedsWithoutTickets) {
+    EXPECT_TRUE(accepts_an_event(create_stream_late(Pause::kWithoutTickets, false)));
+    EXPECT_TRUE(exists(create_stream_late(Pause::kWithoutTickets, true)));
+    EXPECT_TRUE(exists(create_table_late(Pause::kWithoutTickets, false)));
 }
 
 TEST_F(LateCreation, LeavesAPausedWriterNoSegment) {

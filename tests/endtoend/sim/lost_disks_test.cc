@@ -106,7 +106,6 @@ protected:
 };
 
 TEST_F(LostDisks, ThatAreReplacedCostNoEventOfTheThird) {
-    set_level(cluster::kThirdLevel);
     lose_two_disks();
     EXPECT_FALSE(serves_any_within(20s));
     EXPECT_THAT(nodes_->describe(), HasSubstr("mr-1 (it has lost the ledger)"));

@@ -33,10 +33,10 @@ protected:
         world_.spawn_on(client_host_, [this] { return write_steadily(); }, "writer");
         world_.run_for(1s);
     }
-    // From now on a dead node stays registered, because its session lasts and level 2 evicts nobody.
-    void keep_registrations() {
+    // The node stays registered, because its session lasts and it answers its peers. But it follows no change.
+    void freeze(NodeId node, std::chrono::seconds time) {
         nodes_->keep_sessions();
-        set_level(cluster::kSecondLevel);
+        nodes_->cut_from_zookeeper(node, time);
     }
 
     void write(int segment, std::size_t bytes) {
@@ -216,16 +216,14 @@ TEST_F(Moves, TheOwnerServesOnWhileItsSuccessorIsFrozen) {
     start();
     ASSERT_EQ(change({kDrain, 3}), "done");
     ASSERT_EQ(wait_healthy(), "done");
-    keep_registrations();
     const ContainerId id = container(segment_on(2));
     ASSERT_EQ(change({kUndrain, 3}), "done");
     ASSERT_EQ(change({kMove, 3, id}), "done");
     ASSERT_TRUE(within(1s, [&] { return report_of(3).awaited.contains(id); }));
-    nodes_->machine(3).pause();
-    world_.run_for(20s);
+    freeze(3, 20s);
+    world_.run_for(19s);
     EXPECT_TRUE(report_of(2).serving.contains(id));
     EXPECT_LT(outstanding_, 3);
-    nodes_->machine(3).resume();
     EXPECT_TRUE(within(10s, [&] { return is_on(id, 3); }));
     EXPECT_LT(longest_wait_ms(), 2500);
 }
@@ -271,23 +269,22 @@ TEST_F(Moves, AFourthNodeReplacesTheFirst) {
     EXPECT_LT(longest_wait_ms(), 300);
 }
 
-TEST_F(Moves, TheRegistrationOfACrashedNodeIsNoSignOfHealth) {
+TEST_F(Moves, TheRegistrationOfAFrozenNodeIsNoSignOfHealth) {
     start();
-    keep_registrations();
-    nodes_->kill(3);
+    freeze(3, 15s);
     EXPECT_EQ(wait_healthy(10s), "the time is up: node 3 has not answered");
-    nodes_->start(3);
     EXPECT_EQ(wait_healthy(), "done");
     EXPECT_EQ(waited_for_.substr(0, waited_for_.find('\n')), "node 3 has not answered");
 }
 
-TEST_F(Moves, AClusterOfTheOldestLevelHandsOverButRefusesNewFeatures) {
+TEST_F(Moves, AClusterOfTheOldestLevelHandsOverAndFinishesItsUpgrade) {
     start();
-    set_level(cluster::kSecondLevel);
+    set_level(kOldestLevel);
     restart(2);
     EXPECT_EQ(wait_healthy(), "done");
-    EXPECT_THAT(change({cluster::Change::Kind::kFlush}), HasSubstr("finish-upgrade"));
+    EXPECT_EQ(nodes_->state().settings.level, kOldestLevel);
     EXPECT_EQ(change({kFinishUpgrade}), "done");
+    EXPECT_EQ(nodes_->state().settings.level, kNewestLevel);
     EXPECT_EQ(change({kDrain, 3}), "done");
     EXPECT_LT(longest_wait_ms(), 300);
 }

@@ -80,7 +80,7 @@ public:
                                     .node = node,
                                     .place = place,
                                     .on_lost = [&process](const Error& error) { process.lost = error.detail(); },
-                                    .may_rest = [] { return servers_rest; }});
+                                    .may_rest = servers_rest});
         world.spawn([&process]() -> Task<void> { process.admitted = co_await process.history->admit(); });
         return process;
     }
@@ -276,9 +276,11 @@ TEST_F(RestingHistory, ACopyThatCannotWakeTheOriginalDoesNotStart) {
 TEST_F(RestingHistory, ACopyFromBeforeTheUpgradeRefusesWithoutWakingAnybody) {
     servers_rest = false;
     Histories h;
-    auto& original = h.start(h.original, 1, 1);
+    auto& before = h.start(h.original, 1, 1);
     const auto copy = h.copy_of(h.original);
+    before.kill();
     servers_rest = true;
+    auto& original = h.start(h.original, 1, 1);
     h.world.run_for(1min);
     const sim::ScopedMutant older_release{"history.wakes_nobody"};
     EXPECT_TRUE(h.start(copy, 1, 2).refuses() && h.removes(original));

@@ -178,7 +178,7 @@ Task<Result<void>> SimNodes::guard_storage(std::uint32_t node, Process& process,
                                 .node = machines_[node - 1].roles.id,
                                 .place = crc32c(as_bytes(host + runtime.clock.boot_id())),
                                 .on_lost = [&process](const Error& error) { process.node->abort(error); },
-                                .may_rest = [] { return true; }});
+                                .may_rest = true});
     const auto attempt = [&process](metadata::MetadataStore&) { return process.history->admit(); };
     MR_CO_TRY_VOID(
         co_await server::retry_until_answered<void>(runtime, process.sessions.kept, attempt, &process.ending));
@@ -214,7 +214,7 @@ Task<void> SimNodes::write_log(cluster::LogKind log) {
     records::ClusterSettings settings;
     MR_CHECK(settings.ParseFromString(before.value));
     if (before.value.empty()) {
-        settings.set_version(cluster::kNewestLevel);
+        settings.set_version(kNewestLevel);
         settings.set_cluster(std::string(16, 'c'));
         settings.set_containers(options_.containers);
         settings.set_copies(3);

@@ -28,13 +28,12 @@ protected:
     static constexpr std::int64_t kEventHeaderBytes = 8;
 
     // The nodes start together, so that the first three do not get all ledgers.
-    void start(NodeId machines, std::uint32_t containers, NodeId running, std::uint32_t level = cluster::kNewestLevel) {
+    void start(NodeId machines, std::uint32_t containers, NodeId running) {
         log_line::set_level(log_line::Level::kError);
         SimNodes::Options options{.machines = std::vector<SimNodes::Roles>(machines), .containers = containers};
         options.log = cluster::LogKind::kBuiltIn;
         options.zones = 3;
         nodes_.emplace(world_, std::move(options));
-        set_level(level);
         for (NodeId node = 1; node <= running; ++node) nodes_->start(node);
         ASSERT_TRUE(within(1min, [this] { return nodes_->at_rest(); }));
         client_.emplace(runtime_, client::Home{runtime_.executor, std::this_thread::get_id()}, rpc_,
@@ -92,16 +91,21 @@ protected:
             EXPECT_EQ(offset, written_ / kSegments * (kEventHeaderBytes + std::int64_t{kEventBytes}));
     }
 
-    // Nine nodes get their zones, which have no effect until the upgrade is finished.
-    bool older_cluster_spreads() {
-        start(9, 27, 9, cluster::kSecondLevel);
-        world_.run_for(2s);
+    bool spreads_after_a_zone_returns() {
+        start(9, 18, 9);
+        const std::vector<NodeId> lost = lose_a_zone();
+        EXPECT_TRUE(soon(10s, [this] { return nodes_->serving(); }) && writes_within(10s, kEventBytes));
+        EXPECT_TRUE(soon(20s, [this] { return nodes_->status().under_replicated == 0; }));
+        EXPECT_TRUE(writes_within(1s, kEventBytes));
         EXPECT_GT(ledgers_with_copies_in_one_zone(2), 0);
-        const std::vector<NodeId> assigned = nodes_->state().map.assigned;
-        set_level(cluster::kThirdLevel);
-        const bool spreads = soon(15s, [this] { return is_spread(); });
-        EXPECT_EQ(nodes_->state().map.assigned, assigned);
-        return spreads;
+        bring_back(lost);
+        return soon(50s, [this] { return is_spread(); });
+    }
+    void bring_back(const std::vector<NodeId>& lost) {
+        for (const NodeId node : lost) {
+            nodes_->machine(node).power_on();
+            nodes_->start(node);
+        }
     }
 
     static constexpr std::size_t kEventBytes = 20;
@@ -129,10 +133,7 @@ TEST_F(ManyNodes, NineSurviveTheLossOfAZoneAndSpreadAgainWhenItReturns) {
     EXPECT_THAT(containers, ElementsAre(0, 9, 9));
 
     ASSERT_TRUE(writes_within(1s, kEventBytes));
-    for (const NodeId node : lost) {
-        nodes_->machine(node).power_on();
-        nodes_->start(node);
-    }
+    bring_back(lost);
     EXPECT_TRUE(soon(50s, [this] { return is_spread(); }));
     EXPECT_THAT(cluster::zone_warnings(nodes_->status()), IsEmpty());
     expect_each_event_once();
@@ -145,20 +146,15 @@ TEST_F(ManyNodes, NineThatIgnoreZonesWouldNot) {
     EXPECT_FALSE(soon(15s, [this] { return nodes_->serving(); }) && writes_within(5s, kEventBytes));
 }
 
-TEST_F(ManyNodes, AnOlderClusterBecomesSafeByItself) {
-    EXPECT_TRUE(older_cluster_spreads());
-    expect_each_event_once();
-}
-
-TEST_F(ManyNodes, ItWouldNotIfItKeptItsCurrentLedgers) {
+TEST_F(ManyNodes, TheyWouldNotSpreadIfTheyKeptTheirCurrentLedgers) {
     const sim::ScopedMutant mutant{"ledger.crowded_stays_current"};
-    EXPECT_FALSE(older_cluster_spreads());
+    EXPECT_FALSE(spreads_after_a_zone_returns());
     EXPECT_GT(nodes_->status().unspread(), 0u);
 }
 
-TEST_F(ManyNodes, ItWouldNotIfItKeptItsOldLedgers) {
+TEST_F(ManyNodes, TheyWouldNotSpreadIfTheyKeptTheirOldLedgers) {
     const sim::ScopedMutant mutant{"ledger.crowded_not_shed"};
-    EXPECT_FALSE(older_cluster_spreads());
+    EXPECT_FALSE(spreads_after_a_zone_returns());
     EXPECT_GT(nodes_->status().unspread(), 0u);
 }
 
