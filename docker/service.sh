@@ -33,7 +33,7 @@ zookeeper-member)
     servers=()
     for host in "${@:3}"; do servers+=("server.$((${#servers[@]} + 1))=$host:2888:3888"); done
     # A restarted pod has a new address, which its name may not show yet. So listen on all addresses, and cache names briefly.
-    write_settings zookeeper.cfg "clientPort=$zookeeper_port" 4lw.commands.whitelist=srvr initLimit=30 syncLimit=3 \
+    write_settings zookeeper.cfg "clientPort=$zookeeper_port" 4lw.commands.whitelist=srvr \
         quorumListenOnAllIPs=true "${servers[@]}"
     exec "${java[@]}" -Dsun.net.inetaddr.ttl=2 org.apache.zookeeper.server.quorum.QuorumPeerMain /tmp/zookeeper.cfg
     ;;

@@ -76,6 +76,8 @@ install_packages "linters" install-linters.log clang-format-19 clang-tidy-19 myp
 install_jars "Java's formatter and linter" client/java/lint/pom.xml java-lint
 install_jars "Apache Avro for Java" tests/system/schemas/avro_java/pom.xml avro-java
 install_jars "Kafka's Java client 3" tests/system/kafka/java3/pom.xml kafka-java3
+# Some tests run it in a network that cannot reach Maven's repository.
+"$root/scripts/install-zookeeper.sh" "$root/build/zookeeper/installed"
 
 # Debian has no ruff. The version is fixed, because a new one brings new rules.
 ruff_version=0.12.12

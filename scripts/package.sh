@@ -2,14 +2,15 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # package.sh: makes Debian packages of this tree, for the release of Debian that it runs on, into build/release/packages: millrace
-# (the server and the command line), libmillrace-client and libmillrace-dev. Install them with
-#   apt-get install ./build/release/packages/*.deb
+# (the server and the command line), libmillrace-client, libmillrace-dev and millrace-zookeeper. Install one with
+#   apt-get install ./build/release/packages/millrace_*.deb
 # With --no-build, it packs the programs that build/release has.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
 "$root/scripts/install-build.sh"
 install_packages "packaging tools" install-packaging.log dpkg-dev file
+command -v mvn >/dev/null || install_packages "Maven" install-maven.log maven
 mkdir -p "$logs"
 log=$logs/package.log
 if [[ ${1:-} != --no-build ]]; then

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# tarball.sh [DIRECTORY]: packs what build/release has, with all its libraries and their licences, into a tarball that
-# runs without root. Build millrace and millrace_client_shared first. The default directory is build/release/packages.
+# tarball.sh [DIRECTORY]: packs what build/release has, with all its libraries and their licences, and ZooKeeper, into a
+# tarball that runs without root. Run package.sh first. The default directory is build/release/packages.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
@@ -26,6 +26,7 @@ install "$(patchelf --print-interpreter "$build/bin/millrace")" "$tree/libexec/m
 cat /usr/share/ca-certificates/mozilla/*.crt >"$tree/libexec/ca-certificates.crt"
 
 "$root/scripts/librdkafka.sh" "$tree/libexec/lib" "$licences"
+"$root/scripts/install-zookeeper.sh" "$tree"
 
 mapfile -t libraries < <(ldd "$tree"/libexec/lib/* | awk '$2 == "=>" { print $3 }' | sort -u)
 cp --dereference "${libraries[@]}" "$tree/libexec/lib/"

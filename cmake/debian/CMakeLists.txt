@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# cmake/debian: `cpack` makes three Debian packages: the server with the command line, the client library, and what compiling
-# against that needs. scripts/package.sh installs the tools and builds no more than the packages take.
+# cmake/debian: `cpack` makes four Debian packages: the server with the command line, the client library, what compiling
+# against that needs, and ZooKeeper. scripts/package.sh installs the tools and builds no more than the packages take.
 
 set(CPACK_COMPONENTS_ALL millrace libmillrace libmillrace_dev)
 set(CPACK_DEBIAN_MILLRACE_PACKAGE_NAME millrace)
@@ -33,6 +33,13 @@ install_for(millrace DIRECTORY ${PROJECT_SOURCE_DIR}/docs/ DESTINATION share/doc
 millrace_install_licences(share/doc/millrace/licences "libboost1.*[0-9]-dev;libcli11-dev;nlohmann-json3-dev"
   COMPONENT millrace EXCLUDE_FROM_ALL)
 install_for(libmillrace_dev DIRECTORY ${PROJECT_SOURCE_DIR}/client/examples DESTINATION share/doc/libmillrace-dev)
+
+list(APPEND CPACK_COMPONENTS_ALL zookeeper)
+set(CPACK_DEBIAN_ZOOKEEPER_PACKAGE_NAME millrace-zookeeper)
+install_for(zookeeper CODE "execute_process(COMMAND [[${PROJECT_SOURCE_DIR}/scripts/install-zookeeper.sh]]
+  \"\$ENV{DESTDIR}\${CMAKE_INSTALL_PREFIX}\" COMMAND_ERROR_IS_FATAL ANY)")
+install_for(zookeeper FILES zookeeper/millrace-zookeeper.service DESTINATION lib/systemd/system)
+install_for(zookeeper FILES ${prepared}/changelog.gz DESTINATION share/doc/millrace-zookeeper)
 
 set(CPACK_GENERATOR DEB)
 set(CPACK_PACKAGE_DIRECTORY ${PROJECT_BINARY_DIR}/packages)
@@ -76,5 +83,16 @@ set(CPACK_COMPONENT_LIBMILLRACE_DEV_DEPENDS libmillrace)
 set(CPACK_COMPONENT_LIBMILLRACE_DEV_DESCRIPTION "client library of the Millrace stream store, for development
 C++20 headers, examples, and what CMake needs to find the library:
 find_package(Millrace) makes Millrace::client.")
+
+set(CPACK_DEBIAN_ZOOKEEPER_PACKAGE_SECTION database)
+set(CPACK_DEBIAN_ZOOKEEPER_PACKAGE_ARCHITECTURE all)
+set(CPACK_DEBIAN_ZOOKEEPER_PACKAGE_SHLIBDEPS OFF)
+set(CPACK_DEBIAN_ZOOKEEPER_PACKAGE_DEPENDS "adduser, default-jre-headless | java11-runtime-headless")
+set(CPACK_DEBIAN_ZOOKEEPER_PACKAGE_CONTROL_EXTRA ${CMAKE_CURRENT_SOURCE_DIR}/zookeeper/postinst
+  ${CMAKE_CURRENT_SOURCE_DIR}/zookeeper/prerm ${CMAKE_CURRENT_SOURCE_DIR}/zookeeper/postrm)
+set(CPACK_COMPONENT_ZOOKEEPER_DESCRIPTION "Apache ZooKeeper for a Millrace cluster
+A cluster keeps its metadata in an ensemble of three such servers. This package
+has a release without the faults that can lose a committed write, the settings
+that Millrace needs, and a service for systemd.")
 
 include(CPack)

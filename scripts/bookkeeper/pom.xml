@@ -1,6 +1,7 @@
 <?xml version="1.0" encoding="UTF-8"?>
 <!-- SPDX-License-Identifier: Apache-2.0 -->
-<!-- Apache BookKeeper's server, for scripts/cluster.sh, the Docker image and the tests. -->
+<!-- Apache BookKeeper's server, for scripts/cluster.sh, the Docker image and the tests. The package
+     millrace-zookeeper takes its jars from here too. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>millrace</groupId>

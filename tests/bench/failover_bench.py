@@ -33,7 +33,7 @@ from figures import BenchParser, Figures, positive
 from lib import namespaces
 from lib.harness import PATIENCE_S, spawn, wait_for
 from lib.loads import Reader, SteadyLoad
-from lib.machines import Machines
+from lib.machines import Machines, install_zookeeper
 from lib.nodes import NUMBERS
 
 TARGETS_S = {"kill": None, "kill-leader": 2, "silent": 4, "silent-quorum": 10}
@@ -185,6 +185,8 @@ def main() -> int:
             print(f"failover_bench: skipped: {reason}")
             return 0
         # The namespaces cannot reach Maven's repository.
+        with tempfile.TemporaryDirectory() as prefix:
+            install_zookeeper(prefix)
         if set(PRAVEGA) & set(arguments.scenarios):
             os.environ["BENCH_CLASSPATH"] = pravega_classpath()
         return namespaces.run_isolated()

@@ -8,7 +8,7 @@ import contextlib
 import os
 import re
 import socket
-import textwrap
+import subprocess
 from pathlib import Path
 
 from lib import ROOT
@@ -17,12 +17,36 @@ from lib.harness import wait_for
 from lib.namespaces import Network
 from lib.nodes import NUMBERS, Nodes
 
-from local_cluster import apache
+# Three servers start together, often on few cores.
+SMALL_JAVA = "JAVA_TOOL_OPTIONS=-Xmx128m -XX:+UseSerialGC -XX:TieredStopAtLevel=1"
 
 
-def documented_zoo_cfg() -> str:
-    page = Path(ROOT, "docs", "operate", "cluster.md").read_text(encoding="utf-8")
-    return textwrap.dedent(re.search(r"```ini\n( *dataDir=.*?) *```", page, re.DOTALL)[1])
+def install_zookeeper(prefix: str) -> str:
+    """Returns the path of the package's program millrace-zookeeper. The first call in a clone downloads the jars."""
+    subprocess.run([ROOT / "scripts" / "install-zookeeper.sh", prefix], check=True)
+    return os.path.join(prefix, "bin", "millrace-zookeeper")
+
+
+class PackagedZooKeeper(Java):
+    """A server in the directory `data`, which `millrace-zookeeper init` has prepared."""
+
+    def __init__(self, place: object, name: str, program: str, data: str, prefix: tuple[str, ...] = ()) -> None:
+        super().__init__(place, name, [])
+        # The last word is an option for Java, which the program takes only from the environment.
+        option = self.command.pop()
+        self.command += [*prefix, "env", f"{SMALL_JAVA} {option}", program, "--dir", data, "serve"]
+
+
+def mode_of(host: str) -> str | None:
+    with (
+        contextlib.suppress(OSError),
+        socket.create_connection((host, ZOOKEEPER_PORT), timeout=5) as server,
+        server.makefile() as answer,
+    ):
+        server.sendall(b"srvr")
+        if found := re.search(r"Mode: (\w+)", answer.read()):
+            return found[1]
+    return None
 
 
 class Quorum:
@@ -33,37 +57,22 @@ class Quorum:
         self.addresses = network.addresses
         self.zookeeper_at = ",".join(f"{address}:{ZOOKEEPER_PORT}" for address in self.addresses.values())
         self.servers = {}
-        settings = re.sub(r"=zk(\d):", lambda name: f"={self.addresses[int(name[1])]}:", documented_zoo_cfg())
+        program = install_zookeeper(os.path.join(self.directory, "package"))
         for number in self.addresses:
             data = Path(self.directory, f"zookeeper{number}")
-            data.mkdir(parents=True)
-            (data / "myid").write_text(f"{number}\n")
-            (data / "zoo.cfg").write_text(settings.replace("/var/lib/zookeeper", str(data)))
-            java = [*network.prefix(number), *apache.zookeeper_java(128)]
-            main = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
-            self.servers[number] = Java(self, data.name, java, main, str(data / "zoo.cfg"))
+            subprocess.run([program, "--dir", data, "init", str(number), *self.addresses.values()], check=True)
+            self.servers[number] = PackagedZooKeeper(self, data.name, program, str(data), network.prefix(number))
 
     def start(self) -> None:
         for server in self.servers.values():
             server.launch()
         self.leader()
 
-    def mode(self, number: int) -> str | None:
-        with (
-            contextlib.suppress(OSError),
-            socket.create_connection((self.addresses[number], ZOOKEEPER_PORT), timeout=5) as server,
-            server.makefile() as answer,
-        ):
-            server.sendall(b"srvr")
-            if found := re.search(r"Mode: (\w+)", answer.read()):
-                return found[1]
-        return None
-
     def leader(self) -> int:
         """Waits until all servers belong to the quorum."""
 
         def look() -> int | None:
-            modes = {number: self.mode(number) for number in self.servers}
+            modes = {number: mode_of(self.addresses[number]) for number in self.servers}
             leaders = [number for number, mode in modes.items() if mode == "leader"]
             return leaders[0] if all(modes.values()) and len(leaders) == 1 else None
 

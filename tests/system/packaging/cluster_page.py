@@ -23,13 +23,14 @@ NUMBERS = (1, 2, 3)
 PAGE = "cluster.md"
 SERVICE = "Run a node as a service"
 (INSTALL,) = blocks_of(PAGE, "Prepare the machines")
-SHARE, ZOO_CFG, START_ZOOKEEPER, RUN_NODE = blocks_of(PAGE, "Start it")
+SHARE, START_ZOOKEEPER, RUN_NODE = blocks_of(PAGE, "Start it")
+(PROTECT,) = blocks_of("zookeeper.md", "The password")
 MAKE_SECRETS, PLACE_SECRETS, SETTINGS, OVERRIDE, SOCKET, USE_SOCKET = blocks_of(PAGE, SERVICE)
 (CHECK,) = blocks_of(PAGE, "Check it")
 MAKE_DEBIAN = """
 source "$(dirname "$0")/bare_debian.sh"
 bare_debian "$1" "$2" ca-certificates
-cp "$3" "$machine/root/"
+cp "$3" "${3%/*}"/millrace-zookeeper_*.deb "$machine/root/"
 inside "export DEBIAN_FRONTEND=noninteractive; cd /root && apt-get update &&
     apt-get install -y --no-install-recommends systemd systemd-sysv dbus && $4 -y --download-only" >"$2.log" 2>&1 ||
     { tail -n 15 "$2.log" >&2; exit 1; }
@@ -66,10 +67,10 @@ class Machine:
 
     def own(self, text):
         """Puts this machine's name and number where the page shows those of the first."""
-        return re.sub(r"\b(node|echo |node-id |node-id = )1\b", rf"\g<1>{self.number}", text)
+        return re.sub(r"\b(node|init |node-id |node-id = )1\b", rf"\g<1>{self.number}", text)
 
     def put(self, path, text):
-        # Outside the machine's root, an absolute link such as /etc/zookeeper/conf would lead to this machine's files.
+        # Outside the machine's root, an absolute link would lead to this machine's files.
         subprocess.run(["chroot", self.root, "tee", path], input=text, text=True, stdout=subprocess.DEVNULL, check=True)
 
     def boot(self):
@@ -117,7 +118,6 @@ def install(machines):
         machine.run(f"for n in $(seq {machine.number}); do adduser --system --group other$n; done")
         machine.run(INSTALL)
         machine.run(SHARE)
-        machine.put(quoted("Start it", "/etc/zookeeper/conf/zoo"), ZOO_CFG)
         machine.run(machine.own(START_ZOOKEEPER))
     for machine in machines:
         machine.wait(quoted("Start it", "echo srvr").replace("zk1", f"zk{machine.number}"), "Mode: (leader|follower)")
@@ -135,6 +135,7 @@ def try_without_security(machines):
 
 def run_as_services(machines):
     machines[0].run(MAKE_SECRETS)
+    machines[0].run(PROTECT)
     for machine in machines[1:]:
         shutil.copytree(machines[0].root / "root" / machine.name, machine.root / "root" / machine.name)
     for machine in machines:

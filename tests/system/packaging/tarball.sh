@@ -38,6 +38,8 @@ printf '%s\n' security.protocol=SASL_SSL ssl.ca.location=data/secrets/ca.pem sas
 chmod 600 source.properties
 millrace mirror --from "${ready##*kafka=}" --kafka-config source.properties --topics numbers --into copy --finish
 [[ $(millrace read copy/numbers) == "$(seq 1000)" ]]
+/opt/any\ place/bin/millrace-zookeeper --dir zookeeper init 2 zk1 zk2 zk3
+[[ $(<zookeeper/zookeeper/myid) == 2 ]]
 [[ $(ldd -r /opt/any\ place/lib/libmillrace_client.so 2>&1) != *@(not found|undefined)* ]]
 END
 inside "setpriv --reuid=nobody --regid=nogroup --clear-groups bash -O extglob /opt/use.sh $s3"

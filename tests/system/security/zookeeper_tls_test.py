@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The manual's tunnel to ZooKeeper's TLS port, with a real ZooKeeper that has no other port."""
 
+import contextlib
 import os
 import shutil
 import ssl
@@ -9,14 +10,15 @@ import unittest
 from pathlib import Path
 
 from lib.harness import MILLRACE, SystemTest, connect, reserve_port, run, wait_for
-from lib.nodes import needs_zookeeper
+from lib.machines import SMALL_JAVA, install_zookeeper
+from lib.nodes import needs_apache_bookies
 from lib.pages import blocks_of, run_commands
 from lib.secure import write_private
 
 from local_cluster import apache
 
 
-@needs_zookeeper
+@needs_apache_bookies
 @unittest.skipUnless(shutil.which("stunnel4"), "needs Debian's package stunnel4")
 class TunnelTest(SystemTest):
     def launch(self, name: str, command: list[str], port: int) -> None:
@@ -42,12 +44,10 @@ class TunnelTest(SystemTest):
             self.assertIn(theirs, server + tunnel)
             server, tunnel = server.replace(theirs, here), tunnel.replace(theirs, here)
         run_commands(f"cd {self.directory}\n{commands}", {})
-        server += "secureClientPortAddress=127.0.0.1\ndataDir=zookeeper\nadmin.enableServer=false\n"
-        *java, classes = apache.zookeeper_java(128)
-        classes += "".join(f":{jar}" for jar in apache.ZOOKEEPER_JAR.parent.glob("netty-*[a-z].jar"))
-        self.launch(
-            "zookeeper", [*java, classes, apache.ZOOKEEPER, write_private(self.path("zoo.cfg"), server)], secure
-        )
+        server += "secureClientPortAddress=127.0.0.1\n"
+        write_private(self.path("server.cfg"), server)
+        program = install_zookeeper(self.path("package"))
+        self.launch("zookeeper", ["env", SMALL_JAVA, program, "--dir", self.directory, "serve"], secure)
         self.launch(
             "tunnel",
             ["stunnel4", write_private(self.path("tunnel.conf"), f"foreground = yes\nsyslog = no\n{tunnel}")],
@@ -67,12 +67,21 @@ class TunnelTest(SystemTest):
             done = self.done(run(*command.split(), controller=f"127.0.0.1:{controller}", stdin=b"one\n"))
         self.assertEqual(done.out, b"one\n")
 
-        # With TLS 1.2, the handshake itself shows that the server demands a certificate.
         stranger = ssl.create_default_context(cafile=self.path("node1/ca.pem"))
-        stranger.maximum_version = ssl.TLSVersion.TLSv1_2
-        self.assertRaises((ssl.SSLError, ConnectionError), connect, f"127.0.0.1:{secure}", stranger, "zk1.example.org")
+
+        # With TLS 1.3, only the first read shows that the server has refused the client.
+        def version() -> bytes:
+            with (
+                contextlib.suppress(ssl.SSLError, ConnectionError),
+                connect(f"127.0.0.1:{secure}", stranger, "zk1.example.org") as link,
+            ):
+                link.sendall(b"srvr")
+                return link.recv(100)
+            return b""
+
+        self.assertEqual(version(), b"")
         stranger.load_cert_chain(self.path("node1/node.pem"), self.path("node1/node.key"))
-        connect(f"127.0.0.1:{secure}", stranger, "zk1.example.org").close()
+        self.assertIn(b"Zookeeper version", version())
 
 
 if __name__ == "__main__":
