@@ -10,6 +10,7 @@
 #include "cli/render/recovery_report.h"
 #include "cli/settings_options.h"
 #include "common/keyvalue/rocksdb/rocksdb_engine.h"
+#include "common/metadata/zookeeper/server_version.h"
 #include "common/runtime/asio/asio_runtime.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/storage/open/open_storage.h"
@@ -32,8 +33,8 @@ constexpr std::chrono::seconds kZooKeeperConnectTimeout{20};
 // Some of a node's settings, so that these commands can use the nodes' config file and environment.
 struct ToolSettings : server::NodeSettings {
     explicit ToolSettings(bool makes_cluster) {
-        std::vector<const config::SettingBase*> offered{&config_file, &zookeeper, &zookeeper_password_file,
-                                                        &storage_place, &ledgers};
+        std::vector<const config::SettingBase*> offered{&config_file,          &zookeeper,     &zookeeper_password_file,
+                                                        &security.secrets_dir, &storage_place, &ledgers};
         if (makes_cluster) offered.insert(offered.end(), {&log, &copies, &acks});
         for (const config::SettingBase* setting : std::vector{all()}) {
             if (std::ranges::find(offered, setting) == offered.end()) leave_out(*setting);
@@ -66,6 +67,7 @@ struct Tool {
     bool skips_offsets = false;
     std::string new_directory;  // of a recovered standalone server
     bool uses_only_storage = false;
+    std::shared_ptr<metadata::KnownAddresses> addresses = std::make_shared<metadata::KnownAddresses>();
 
     bool needs_zookeeper() const { return !uses_only_storage && !dry_run && new_directory.empty(); }
 };
@@ -75,7 +77,8 @@ using ToolAction = Task<Result<void>> (*)(Runtime, metadata::MetadataStore*, con
 
 Task<Result<void>> with_zookeeper(Runtime runtime, const CommandLine& line, const Tool& tool, ToolAction action) {
     if (!tool.needs_zookeeper()) co_return co_await action(runtime, nullptr, line, tool);
-    MR_CO_TRY(const metadata::ZooKeeperOptions options, tool.settings.zookeeper_options());
+    MR_CO_TRY(metadata::ZooKeeperOptions options, tool.settings.zookeeper_options());
+    options.known_addresses = tool.addresses;
     MR_CO_TRY(const auto session, co_await metadata::ZooKeeperMetadataStore::open(
                                       runtime, options, Deadline::after(runtime.clock, kZooKeeperConnectTimeout)));
     const Result<void> done = co_await action(runtime, session.get(), line, tool);
@@ -116,6 +119,9 @@ Task<Result<void>> import_action(Runtime runtime, metadata::MetadataStore* sessi
     request.data_directory = tool.data_directory;
     request.source_storage = tool.source_storage;
     request.cluster = tool.settings.cluster_request();
+    metadata::ServerVersions versions{runtime, metadata::ZooKeeperAddress::parse(*tool.settings.zookeeper)->servers,
+                                      tool.addresses};
+    request.cluster.admit_new = [&versions] { return versions.admit_new_cluster(); };
     request.engine = keyvalue::make_rocksdb_engine({});
     request.claim_storage = [&](std::string storage) {
         return run_blocking(runtime.blocking,

@@ -50,7 +50,8 @@ WallTime secrets_now() { return WallTime{std::chrono::milliseconds{unix_now_ms()
 
 int init_secrets(const CommandLine& line, const std::string& directory) {
     if (directory.empty()) return fail_usage(line, {ErrorCode::kInvalidArgument, "DIR is empty"});
-    const auto made = server::secrets::make_missing(directory, {.restores_admin = true}, secrets_now());
+    const auto made =
+        server::secrets::make_missing(directory, {.zookeeper_password = true, .restores_admin = true}, secrets_now());
     if (!made) return fail(line, made.error());
     if (made->empty()) return report_done(line, "'" + directory + "' has its secrets already; nothing has changed");
     std::string names;
@@ -99,8 +100,9 @@ Result<std::vector<IssuedFile>> issue_files(const IssueRequest& request, const s
     MR_TRY(const std::string users, request.settings.users_path());
     for (const auto& [name, path] :
          {std::pair{server::secrets::kUsers, users},
-          std::pair{server::secrets::kTokenKey, path_in(directory, server::secrets::kTokenKey)}}) {
-        // Servers that use only TLS have neither file.
+          std::pair{server::secrets::kTokenKey, path_in(directory, server::secrets::kTokenKey)},
+          std::pair{server::secrets::kZooKeeperPassword, path_in(directory, server::secrets::kZooKeeperPassword)}}) {
+        // Servers that use only TLS have none of these files.
         if (!server::secrets::exists(path)) continue;
         MR_TRY(std::string contents, read_small_file(path));
         files.push_back({name, std::move(contents)});
@@ -143,12 +145,12 @@ int issue_certificate(const CommandLine& line, const IssueRequest& request) {
 
 void add_secrets_init(CLI::App& parent, CommandLine& line) {
     const auto directory = std::make_shared<std::string>();
-    CLI::App* command = parent.add_subcommand("init", "Make an authority, a token key and the user admin");
+    CLI::App* command =
+        parent.add_subcommand("init", "Make an authority, a token key, the user admin and a password for ZooKeeper");
     command->add_option("DIR", *directory, "The secrets directory; created if it does not exist")->required();
     command->footer(
-        "Makes only the files that are missing, and prints no secret. A server with --security on does the same at "
-        "its\n"
-        "first start. docs/operate/certificates.md has the steps for several machines.\n"
+        "Makes only the files that are missing, and prints no secret. A server with --security on makes all but\n"
+        "zookeeper.password at its first start. docs/operate/certificates.md has the steps for several machines.\n"
         "Examples:\n"
         "  millrace secrets init ./secrets");
     command->callback([&line, directory] {
@@ -174,7 +176,9 @@ void add_secrets_issue(CLI::App& parent, CommandLine& line) {
     command->footer(
         "With --node, the new directory is a complete secrets-dir for that machine: it has the certificate, and "
         "copies\n"
-        "of ca.pem, token.key and users, but not ca.key. With --user, it has the certificate and a profile.\n"
+        "of ca.pem, token.key, users and zookeeper.password, but not ca.key. With --user, it has the certificate and "
+        "a\n"
+        "profile.\n"
         "Examples:\n"
         "  millrace secrets issue --secrets-dir ./secrets --node node1.example.org,10.0.0.1 --out ./node1\n"
         "  millrace secrets issue --secrets-dir ./secrets --user ann --out ./ann --days 90");

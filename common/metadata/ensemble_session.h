@@ -25,7 +25,7 @@
 namespace millrace::metadata {
 
 struct SessionRequest {
-    enum class Kind : std::uint8_t { kGet, kStat, kChildren, kMulti, kClose };
+    enum class Kind : std::uint8_t { kGet, kStat, kChildren, kAccess, kMulti, kClose };
     Kind kind = Kind::kGet;
     std::string path;                   // reads only
     bool watch = false;                 // reads only
@@ -36,8 +36,8 @@ struct SessionRequest {
 
 struct SessionReply {
     std::optional<Error> error;
-    std::optional<Node> node;  // for kGet and kStat; empty if kStat found no node
-    std::vector<std::string> names;
+    std::optional<Node> node;        // for kGet and kStat; empty if kStat found no node
+    std::vector<std::string> names;  // the children; for kAccess, the schemes in the access list
     ChangeId change;
 };
 

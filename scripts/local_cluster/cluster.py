@@ -6,6 +6,7 @@ import dataclasses
 import json
 import os
 import re
+import secrets
 import shlex
 import shutil
 import subprocess
@@ -56,6 +57,7 @@ class Cluster:
         site = f"https://{SECURE_HOST}" if state.secure else f"http://{HOST}"
         self.console = f"{site}:{self.nodes[1].ports[3]}/"
         self.admin_profile = directory / "secrets" / "admin.profile"
+        self._zookeeper_password = self.admin_profile.with_name("zookeeper.password")
 
     def start(self) -> None:
         """Starts the processes that do not run, and waits until the nodes share the containers evenly."""
@@ -66,6 +68,10 @@ class Cluster:
             # Apache's bookies come first, so that every log begins with three copies.
             self._start_bookies([number for number, bookie in self.bookies.items() if not bookie.runs()])
             if self._state.is_new:
+                if self._state.secure:
+                    self._zookeeper_password.parent.mkdir(mode=0o700, exist_ok=True)
+                    self._zookeeper_password.touch(mode=0o600)
+                    self._zookeeper_password.write_text(secrets.token_hex(24) + "\n")
                 self._state.is_new = False
                 dataclasses.replace(State.load(self._directory), is_new=False).save(self._directory)
             for number, node in self.nodes.items():
@@ -198,6 +204,8 @@ class Cluster:
             settings["--kafka-port"] = kafka[0]
         if self._state.secure:
             settings |= {"--security": "on", "--secrets-dir": self.admin_profile.parent, "--advertise": SECURE_HOST}
+        elif self._zookeeper_password.exists():
+            settings["--zookeeper-password-file"] = self._zookeeper_password
         for option in self._state.node_options:
             if option.partition("=")[0] in settings:
                 raise ClusterError(f"the script chooses {option.partition('=')[0]} itself. Leave this option out.")

@@ -89,6 +89,7 @@ private:
             (earlier && (earlier->command != kImportCommand || earlier->source != to_hex(format_.storage)))) {
             co_return cluster_.occupied();
         }
+        if (request_.cluster.admit_new) MR_CO_TRY_VOID(co_await request_.cluster.admit_new());
         MR_CO_TRY(controller::backup::Tree nodes, co_await read_server_metadata(runtime_, request_.engine, directory_));
         MR_CO_TRY(const inspect::StorePlace place, co_await find_source());
         MR_CO_TRY_VOID(co_await claim(place.storage()));

@@ -50,6 +50,7 @@ public:
 
     Task<Result<Cluster>> run() {
         bool logged_waiting = false;
+        bool has_asked = false;
         for (;;) {
             const std::string path{kSettingsPath};
             const Result<metadata::Node> node = co_await store_.get(path, Freshness::kLatest);
@@ -61,6 +62,8 @@ public:
             }
             bool alone = false;
             if (!request_.storage_root.empty()) {
+                if (request_.admit_new && !std::exchange(has_asked, true))
+                    MR_CO_TRY_VOID(co_await request_.admit_new());
                 MR_CO_TRY(alone, co_await begin_to_form());
             } else if (!std::exchange(logged_waiting, true)) {
                 MR_LOG_INFO("waiting for the first segment store to make the cluster", {"zookeeper", request_.place});

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -38,6 +39,8 @@ struct ClusterRequest {
     bool acks_given = false;
     // For a new cluster only: `millrace cluster set log` changes it later.
     cluster::LogKind log = cluster::LogKind::kBuiltIn;
+    // If set, a node or an import creates a cluster only after this has succeeded. A recovery does not ask.
+    std::function<Task<Result<void>>()> admit_new{};
 };
 
 struct Cluster {

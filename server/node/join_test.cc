@@ -60,6 +60,15 @@ protected:
     TestNode b_{world_, ensemble_, "b"};
 };
 
+TEST_F(ClusterTest, AFaultyEnsembleStopsOnlyTheCreation) {
+    ClusterRequest doubting = request();
+    doubting.admit_new = []() -> Task<Result<void>> { co_return Error{ErrorCode::kFailedPrecondition, "faulty"}; };
+    EXPECT_EQ(answer(a_, doubting), "faulty");
+    EXPECT_EQ(ensemble_.peek("/cluster"), nullptr);
+    const std::string id = answer(a_, request());
+    EXPECT_EQ(answer(a_, doubting), id);
+}
+
 TEST_F(ClusterTest, TheFirstNodeMakesWhatOthersJoin) {
     const std::string id = answer(a_, request());
     EXPECT_EQ(id.size(), 32u) << id;

@@ -28,6 +28,8 @@ public:
     // The order matters: admin.profile and token.key follow the users file, so they prove that it once existed.
     Result<std::vector<std::string>> make(WallTime now) {
         if (lacks_authority()) MR_TRY_VOID(make_authority(now));
+        if (wanted_.zookeeper_password && !has(kZooKeeperPassword) && !has(kUsers) && !has(kTokenKey))
+            MR_TRY_VOID(add(kZooKeeperPassword, auth::generate_password() + "\n"));
         if (wanted_.users && !has(kUsers)) MR_TRY_VOID(make_users());
         if (lacks_profile()) MR_TRY_VOID(add(kAdminProfile, profile(now)));
         if (wanted_.token_key && !has(kTokenKey)) MR_TRY_VOID(add(kTokenKey, auth::generate_token_key()));

@@ -21,6 +21,7 @@ inline constexpr std::string_view kTokenKey = "token.key";
 inline constexpr std::string_view kUsers = "users";
 inline constexpr std::string_view kAdminPassword = "admin.password";
 inline constexpr std::string_view kAdminProfile = "admin.profile";
+inline constexpr std::string_view kZooKeeperPassword = "zookeeper.password";
 
 // The common name in the certificates that Millrace issues to servers.
 inline constexpr std::string_view kNodeName = "millrace-node";

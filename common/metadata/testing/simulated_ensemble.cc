@@ -109,6 +109,7 @@ private:
             case Kind::kGet:
                 return RequestKind::kGet;
             case Kind::kStat:
+            case Kind::kAccess:
                 return RequestKind::kStat;
             case Kind::kChildren:
                 return RequestKind::kChildren;

@@ -114,7 +114,8 @@ Error refused(int code, const std::string& path, const Operation* operation) {
             return {ErrorCode::kFailedPrecondition, "the parent of " + path + " is ephemeral: it cannot have children"};
         case ZNOAUTH:
             return {ErrorCode::kPermissionDenied, "ZooKeeper refuses access to " + path +
-                                                      ": an access list protects it. Check zookeeper-password-file"};
+                                                      ": an access list protects it. Check zookeeper-password-file, or "
+                                                      "zookeeper.password in secrets-dir"};
         case ZBADARGUMENTS:
             return {ErrorCode::kInvalidArgument, "ZooKeeper does not accept the path " + path};
         case ZTHROTTLEDOP:
@@ -136,6 +137,7 @@ public:
     Task<Result<void>> open(MonotonicTime began, MonotonicTime& notice, Deadline deadline);
     Task<void> close() override;
     void doubt_server() override;
+    bool protects() const { return protects_; }
 
     // ---- Posted from the client's threads ----
 
@@ -173,6 +175,7 @@ private:
     const ZooKeeperOptions options_;
     const std::string servers_;
     const LibraryLog log_;
+    bool protects_ = !options_.password.empty();
     ServerAddresses addresses_{runtime_, options_.address.servers, options_.known_addresses,
                                [this] { give_addresses(); }};
     std::string given_;  // the addresses that the client has
@@ -222,6 +225,11 @@ void on_stat(int code, const ::Stat* stat, const void* data) {
 void on_names(int code, const ::String_vector* names, const void* data) {
     SessionReply reply;
     if (code == ZOK) reply.names.assign(names->data, names->data + names->count);
+    deliver(data, code, std::move(reply));
+}
+void on_access(int code, ::ACL_vector* list, ::Stat*, const void* data) {
+    SessionReply reply;
+    for (std::int32_t i = 0; code == ZOK && i < list->count; ++i) reply.names.emplace_back(list->data[i].id.scheme);
     deliver(data, code, std::move(reply));
 }
 void on_multi(int code, const void* data) { deliver(data, code, {}); }
@@ -326,6 +334,11 @@ Task<Result<void>> ZooKeeperSession::open(MonotonicTime began, MonotonicTime& no
     }
     names_ = NodeNames{path, options_.ledgers};
     MR_CO_TRY_VOID(co_await claim(deadline));
+    if (protects_ && options_.spares_open_cluster) {
+        const SessionReply access = co_await ask(Kind::kAccess, std::string{kReservedRoot}, deadline);
+        if (access.error) co_return *access.error;
+        protects_ = std::ranges::count(access.names, "digest") > 0;
+    }
     co_return co_await make_slots(deadline);
 }
 
@@ -540,6 +553,8 @@ int ZooKeeperSession::start(LibraryCall& call) {
             return zoo_awexists(handle_, path.c_str(), watcher, home_.get(), on_stat, &call);
         case Kind::kChildren:
             return zoo_awget_children(handle_, path.c_str(), watcher, home_.get(), on_names, &call);
+        case Kind::kAccess:
+            return zoo_aget_acl(handle_, path.c_str(), on_access, &call);
         case Kind::kMulti:
         case Kind::kClose:
             break;
@@ -548,7 +563,7 @@ int ZooKeeperSession::start(LibraryCall& call) {
 }
 
 const ::ACL_vector* ZooKeeperSession::access_list(const std::string& path) const {
-    if (options_.password.empty()) return &ZOO_OPEN_ACL_UNSAFE;
+    if (!protects_) return &ZOO_OPEN_ACL_UNSAFE;
     const std::string full = names_.in_zookeeper(path);
     if (is_below(full, options_.address.path)) return &ZOO_CREATOR_ALL_ACL;
     // Apache's bookies must read the ledgers, whose names begin with a digit, and must write the other nodes.
@@ -694,5 +709,7 @@ Task<Result<std::unique_ptr<ZooKeeperMetadataStore>>> ZooKeeperMetadataStore::op
         if (!again || deadline.passed(runtime.clock)) co_return std::move(opened).error();
     }
 }
+
+bool ZooKeeperMetadataStore::protects() { return static_cast<ZooKeeperSession&>(ensemble_session()).protects(); }
 
 }  // namespace millrace::metadata

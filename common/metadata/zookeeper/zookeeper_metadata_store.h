@@ -31,6 +31,9 @@ struct ZooKeeperOptions {
     // If not empty, the session authenticates as the user "millrace" with ZooKeeper's digest scheme, and protects the
     // nodes that it creates (docs/formats/zookeeper.md).
     std::string password{};
+    // If the cluster began without a password, some of its processes may have none. With this option, the session then
+    // protects nothing, so that it cannot lock them out.
+    bool spares_open_cluster = false;
     // Whether the password also hides new ledgers' nodes, which hold the ledgers' password. Apache's bookies read them.
     std::function<bool()> hides_ledgers = [] { return false; };
     // Copies of the options share these, so a new session can begin while the name service is down.
@@ -54,6 +57,9 @@ public:
     static Task<Result<std::unique_ptr<ZooKeeperMetadataStore>>> open(Runtime runtime, ZooKeeperOptions options,
                                                                       Deadline deadline = Deadline::never(),
                                                                       std::shared_ptr<Opening> opening = nullptr);
+
+    // Whether the password protects the nodes that this session creates.
+    bool protects();
 };
 
 }  // namespace millrace::metadata

@@ -23,8 +23,10 @@
 #include "common/metadata/zookeeper/testing/real_server.h"
 #include "common/runtime/asio/asio_runtime.h"
 #include "common/runtime/asio/testing/block_on.h"
+#include "common/runtime/gate.h"
 #include "common/runtime/with_network.h"
 #include "common/telemetry/log.h"
+#include "tests/sim/world.h"
 
 namespace millrace::metadata {
 namespace {
@@ -680,6 +682,32 @@ TEST_F(ZooKeeperStore, RefusesATreeThatIsNotItsOwn) {
     });
 }
 
+TEST_F(ZooKeeperStore, AFoundPasswordProtectsOnlyAClusterThatBeganWithOne) {
+    run([this]() -> Task<void> {
+        // Returns whether a process without the password can read a node that a process with it has created.
+        const auto stays_open = [this](std::string below) -> Task<bool> {
+            ZooKeeperOptions plain = harness().options(servers().endpoints().front());
+            plain.address.path += below;
+            ZooKeeperOptions found = plain;
+            found.password = "secret";
+            found.spares_open_cluster = true;
+            const auto with = (co_await ZooKeeperMetadataStore::open(harness().runtime(), found, soon())).value();
+            EXPECT_TRUE((co_await with->create("/new", "")).ok());
+            const Opened without = co_await ZooKeeperMetadataStore::open(harness().runtime(), plain, soon());
+            bool is_open = without.ok();
+            if (without) {
+                is_open = (co_await (*without)->get("/new")).ok();
+                co_await (*without)->close();
+            }
+            EXPECT_EQ(with->protects(), !is_open);
+            co_await with->close();
+            co_return is_open;
+        };
+        EXPECT_TRUE(co_await stays_open(""));
+        EXPECT_FALSE(co_await stays_open("-new"));
+    });
+}
+
 // ---- Tests that need no server ----
 
 TEST(ZooKeeperAddress, IsReadAndWritten) {
@@ -769,18 +797,90 @@ TEST(NodeNames, LeadThereAndBack) {
     EXPECT_FALSE(names.in_store("/clusters").has_value());
 }
 
+std::string srvr_answer(const std::string& version, const std::string& mode = "follower") {
+    return "Zookeeper version: " + version + "-5a02a05e, built on 2022-02-25 08:49 UTC\nMode: " + mode + "\n";
+}
+
 TEST(ServerVersion, IsUnsafeOnlyInAnEnsembleOfCertainReleases) {
-    const auto answer = [](const std::string& version, const std::string& mode) {
-        return "Zookeeper version: " + version + "-5a02a05e, built on 2022-02-25 08:49 UTC\nMode: " + mode + "\n";
-    };
     for (const char* version : {"3.4.14", "3.7.2", "3.8.0", "3.8.4", "3.9.0", "3.9.1", "3.9.3"}) {
-        EXPECT_EQ(unsafe_version_in(answer(version, "follower")), version);
-        EXPECT_EQ(unsafe_version_in(answer(version, "standalone")), "");
+        EXPECT_EQ(unsafe_version_in(srvr_answer(version)), version);
+        EXPECT_EQ(unsafe_version_in(srvr_answer(version, "standalone")), "");
     }
-    for (const char* version : {"3.8.5", "3.8.10", "3.9.2", "3.9.4", "3.10.0", "4.0.0", "3.8", "v3", ""})
-        EXPECT_EQ(unsafe_version_in(answer(version, "leader")), "") << version;
-    EXPECT_EQ(unsafe_version_in("srvr is not executed because it is not in the whitelist.\n"), "");
-    EXPECT_EQ(unsafe_version_in(""), "");
+    for (const char* version : {"3.8.5", "3.8.10", "3.9.2", "3.9.4", "3.10.0", "4.0.0"})
+        EXPECT_EQ(unsafe_version_in(srvr_answer(version, "leader")), "") << version;
+    for (const char* version : {"3.8", "v3", ""}) EXPECT_FALSE(unsafe_version_in(srvr_answer(version))) << version;
+    EXPECT_FALSE(unsafe_version_in("This ZooKeeper instance is not currently serving requests\n"));
+    EXPECT_FALSE(unsafe_version_in(""));
+}
+
+// Three simulated servers that answer "srvr" with `answers_`.
+class ServerVersionsTest : public testing::Test {
+protected:
+    ServerVersionsTest() {
+        std::vector<Endpoint> servers;
+        const auto known = std::make_shared<KnownAddresses>();
+        for (std::size_t i = 0; i < answers_.size(); ++i) {
+            const std::string host = "zk" + std::to_string(i + 1);
+            const Runtime runtime = world_.add_node(host).runtime();
+            servers.push_back({host, 2181});
+            (*known)[host] = {host};
+            listeners_.push_back(world_.run([&] { return runtime.network.listen(servers.back()); }).value());
+            serving_.spawn(runtime.executor, [this, i] { return serve(*listeners_[i], answers_[i]); });
+        }
+        versions_.emplace(world_.add_node("node").runtime(), servers, known);
+    }
+    ~ServerVersionsTest() override {
+        for (const auto& listener : listeners_) listener->close();
+        world_.run([this] { return serving_.close(); });
+    }
+
+    static Task<void> serve(Listener& listener, const std::string& answer) {
+        while (const auto accepted = co_await listener.accept()) {
+            std::array<std::byte, 4> question{};
+            (void)co_await (*accepted)->read_some(question);
+            const std::array pieces{as_bytes(answer)};
+            if (!answer.empty()) (void)co_await (*accepted)->write(pieces);
+        }
+    }
+    Result<void> admit() {
+        return world_.run([this] { return versions_->admit_new_cluster(); });
+    }
+    std::string risk() {
+        world_.run([this] { return versions_->refresh(); });
+        return versions_->risk();
+    }
+
+    sim::World world_{1};
+    std::array<std::string, 3> answers_;
+    std::vector<std::unique_ptr<Listener>> listeners_;
+    Gate serving_;
+    std::optional<ServerVersions> versions_;
+};
+
+TEST_F(ServerVersionsTest, OneFaultyMemberCountsUntilItTellsAGoodVersion) {
+    answers_ = {srvr_answer("3.9.4"), srvr_answer("3.9.3"), ""};
+    const Result<void> refused = admit();
+    ASSERT_FALSE(refused.ok());
+    EXPECT_NE(refused.error().detail().find("version 3.9.3 at zk2:2181. "), std::string::npos);
+    answers_[1] = "";
+    EXPECT_NE(risk().find("3.9.3 at zk2"), std::string::npos);
+    answers_[1] = srvr_answer("3.9.4");
+    EXPECT_TRUE(admit().ok());
+    EXPECT_EQ(risk(), "");
+    answers_[2] = srvr_answer("3.8.0");
+    EXPECT_NE(risk().find("3.8.0 at zk3"), std::string::npos);
+}
+
+TEST_F(ServerVersionsTest, AnElectionHidesNoFault) {
+    answers_.fill("This ZooKeeper instance is not currently serving requests\n");
+    world_.clock().schedule(world_.clock().now() + seconds{5}, world_.executor(),
+                            [this] { answers_.fill(srvr_answer("3.8.0")); });
+    EXPECT_FALSE(admit().ok());
+}
+
+TEST_F(ServerVersionsTest, HiddenVersionsAreOnlyARisk) {
+    EXPECT_TRUE(admit().ok());
+    EXPECT_TRUE(risk().starts_with("no server of ZooKeeper tells its version"));
 }
 
 TEST(LibraryLog, HasTheReason) {

@@ -41,6 +41,10 @@ namespace {
 constexpr std::uint64_t kStorageReserve = 128 * 1024 * 1024;
 constexpr std::uint64_t kStorageKeepFree = 64 * 1024 * 1024;
 constexpr std::chrono::seconds kReportClockEvery{10};
+constexpr std::chrono::seconds kAskVersionsEvery{60};
+constexpr const char* kOpenCluster =
+    "this cluster began without a password, so everybody who reaches ZooKeeper can change its metadata. Protect it as "
+    "operate/zookeeper.md describes";
 
 segmentstore::ClusterStoreOptions store_options(const NodeSettings& settings, Cluster joined, std::uint32_t id) {
     const records::ClusterSettings& shared = joined.settings;
@@ -111,6 +115,7 @@ private:
     Security& security_ = process_.security();
     telemetry::Health& health_ = process_.health();
     metadata::ZooKeeperOptions zookeeper_;
+    std::optional<metadata::ServerVersions> versions_;
     metadata::KeptSessions sessions_{runtime_, "ZooKeeper at " + *settings_.zookeeper,
                                      std::bind_front(&NodeServer::open_session, this)};
     Agreement agreement_{runtime_, sessions_, security_};
@@ -160,11 +165,11 @@ Task<Result<void>> NodeServer::start() {
     MR_CO_TRY_VOID(co_await process_.open_http());
 
     MR_CO_TRY_VOID(co_await sessions_.start());
-    for (const Endpoint& server : zookeeper_.address.servers)
-        process_.spawn([this, server] { return metadata::warn_of_unsafe_version(runtime_, server); });
+    versions_.emplace(runtime_, zookeeper_.address.servers, zookeeper_.known_addresses);
     if (!settings_.is_store) health_.degraded("cluster", "waits for the first segment store to make the cluster");
     MR_CO_TRY(Cluster joined, co_await join(identity));
     cluster_ = to_hex(joined.id());
+    process_.repeat(kAskVersionsEvery, [this] { return versions_->refresh(); });
     const auto known_id = identity ? identity->node : static_cast<std::uint32_t>(*settings_.chosen_id());
     MR_CO_TRY_VOID(co_await agreement_.check(known_id, *settings_.session));
     MR_CO_TRY_VOID(co_await raise_level(runtime_, sessions_, *settings_.session));
@@ -184,8 +189,10 @@ Task<Result<void>> NodeServer::start() {
 Task<Result<std::shared_ptr<metadata::EnsembleStore>>> NodeServer::open_session(
     std::shared_ptr<metadata::Opening> opening) {
     MR_CO_TRY(
-        std::shared_ptr<metadata::EnsembleStore> store,
+        std::shared_ptr<metadata::ZooKeeperMetadataStore> opened,
         co_await metadata::ZooKeeperMetadataStore::open(runtime_, zookeeper_, Deadline::never(), std::move(opening)));
+    health_.warning("ZooKeeper's password", zookeeper_.password.empty() || opened->protects() ? "" : kOpenCluster);
+    const std::shared_ptr<metadata::EnsembleStore> store = std::move(opened);
     if (cluster_.empty()) co_return store;
     const Result<metadata::Node> found = co_await store->get(std::string{cluster::kSettingsPath});
     if (!found && !found.error().is(ErrorCode::kNotFound)) {
@@ -258,7 +265,8 @@ Task<Result<Cluster>> NodeServer::join(std::optional<NodeIdentity> identity) {
                          .containers_given = settings_.containers.given(),
                          .copies_given = settings_.copies.given(),
                          .acks_given = settings_.acks.given(),
-                         .log = cluster::parse_log_kind(settings_.log->word).value()});
+                         .log = cluster::parse_log_kind(settings_.log->word).value(),
+                         .admit_new = [this] { return versions_->admit_new_cluster(); }});
 }
 
 Task<Result<void>> NodeServer::guard_storage(Cluster& joined, std::uint32_t id) {
@@ -415,6 +423,7 @@ void NodeServer::warn_of_plain_bookies() {
 void NodeServer::update_health() {
     if (health_.state() == telemetry::HealthState::kStopping) return;
     security_.report(health_);
+    if (versions_) health_.warning("ZooKeeper's version", versions_->risk());
     health_.degraded("other nodes", agreement_.trouble());
     if (node_) {
         node_->report(health_);

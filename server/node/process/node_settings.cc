@@ -3,6 +3,7 @@
 
 #include "common/cluster/zones.h"
 #include "server/os/secret_files.h"
+#include "server/settings/secret_names.h"
 
 namespace millrace::server {
 namespace {
@@ -69,8 +70,13 @@ Result<void> NodeSettings::validate() const {
 
 Result<metadata::ZooKeeperOptions> NodeSettings::zookeeper_options() const {
     std::string password;
-    if (!zookeeper_password_file->text.empty()) {
-        Result<std::string> read = secrets::read_password(zookeeper_password_file->text);
+    std::string file = zookeeper_password_file->text;
+    const std::string directory = secrets::directory_of(security.secrets_dir->text, data_dir->text);
+    const std::string usual = secrets::path_in(directory, secrets::kZooKeeperPassword);
+    const bool is_found = file.empty() && !directory.empty() && secrets::exists(usual);
+    if (is_found) file = usual;
+    if (!file.empty()) {
+        Result<std::string> read = secrets::read_password(file);
         if (!read) return std::move(read).error().while_doing(zookeeper_password_file.flag());
         password = std::move(*read);
     }
@@ -78,7 +84,8 @@ Result<metadata::ZooKeeperOptions> NodeSettings::zookeeper_options() const {
         .address = metadata::ZooKeeperAddress::parse(*zookeeper).value(),
         .ledgers = *ledgers,
         .session_timeout = std::chrono::duration_cast<std::chrono::milliseconds>(*session),
-        .password = std::move(password)};
+        .password = std::move(password),
+        .spares_open_cluster = is_found};
 }
 
 }  // namespace millrace::server

@@ -31,7 +31,8 @@ struct NodeSettings : ServerSettings {
         *this,
         "zookeeper-password-file",
         {},
-        "File with a password that protects the cluster's nodes in ZooKeeper; give it from the cluster's first start",
+        "File with a password that protects the cluster's nodes in ZooKeeper from its first start; defaults to "
+        "'zookeeper.password' in secrets-dir, if that exists",
         {.placeholder = "FILE"}};
     Number node_id{*this,
                    "node-id",

@@ -86,6 +86,17 @@ class FirstSecretsTest(SystemTest):
         said = [process.communicate(timeout=PATIENCE_S)[0] for process in processes]
         self.assertEqual([process.returncode for process in processes], [0] * 4)
         self.assertEqual(sum(text.startswith(b"made") for text in said), 1, said)
+        self.assertEqual(set(contents(directory)), {*FIRST_FILES, "zookeeper.password"})
+
+    def test_only_a_new_directory_gets_a_password_for_zookeeper_and_nodes_get_a_copy(self):
+        directory, out = Path(self.path("secrets")), Path(self.path("out"))
+        self.done(run("secrets", "init", str(directory)))
+        self.done(run("secrets", "issue", "--secrets-dir", str(directory), "--node", "node1", "--out", str(out)))
+        self.assertEqual(contents(out)["zookeeper.password"], contents(directory)["zookeeper.password"])
+        self.assertEqual((out / "zookeeper.password").stat().st_mode & 0o777, 0o600)
+        for name in ("zookeeper.password", "users"):
+            (directory / name).unlink()
+        self.done(run("secrets", "init", str(directory)))
         self.assertEqual(set(contents(directory)), FIRST_FILES)
 
     def test_an_interrupted_start_continues(self):
@@ -329,7 +340,8 @@ class PageTest(SystemTest):
     def test_the_commands_of_the_page(self):
         for heading in ("A cluster", "A certificate for a user"):
             self.assertTrue(list(self.follow(heading)))
-        self.assertEqual(set(contents(self.path("node1"))), {"ca.pem", "node.pem", "node.key", "token.key", "users"})
+        issued = {"ca.pem", "node.pem", "node.key", "token.key", "users", "zookeeper.password"}
+        self.assertEqual(set(contents(self.path("node1"))), issued)
         with open(self.path("node1/users"), "a") as users:
             users.write(f"ann::{owner_of('s')}\n")
         server = self.server("--security", "on", "--secrets-dir", self.path("node1"))
