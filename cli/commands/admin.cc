@@ -18,12 +18,14 @@
 #include "cli/render/admin_table.h"
 #include "cli/settings_options.h"
 #include "common/base/text.h"
+#include "common/base/transient.h"
 #include "common/keyvalue/rocksdb/rocksdb_engine.h"
 #include "common/runtime/asio/asio_runtime.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/inspect/object_check.h"
 #include "segmentstore/inspect/store_view.h"
 #include "segmentstore/inspect/verify.h"
+#include "segmentstore/storage/refusal.h"
 #include "segmentstore/store/store_format.h"
 #include "segmentstore/tiering/history.h"
 #include "server/frontend/json_text.h"
@@ -177,7 +179,9 @@ Task<Result<void>> objects_table(Runtime, StoreView& view, const AdminArguments&
             // A running store may have removed the object meanwhile.
             if (!looked && looked.error().is(ErrorCode::kNotFound)) continue;
             if (!looked) {
-                table.row({name.to_string(), std::string{}, 0, 0, 0, "damaged: " + looked.error().detail()});
+                const bool is_unread = storage::is_refusal(looked.error()) || is_transient(looked.error());
+                table.row({name.to_string(), std::string{}, 0, 0, 0,
+                           (is_unread ? "unreadable: " : "damaged: ") + looked.error().detail()});
                 continue;
             }
             constexpr const char* kKinds[] = {"", "data", "snapshot", "index", "past", "shelf"};

@@ -300,7 +300,7 @@ int handle_losses(const CommandLine& line, const ClusterArguments& arguments, bo
     if (!problems.empty()) {
         problems.emplace_back(
             "no acceptance covers that. Restore the objects from a backup, or else scale the streams whose writers "
-            "fail, and truncate or delete what cannot be read. If the writers of a compacted topic fail, run "
+            "fail, and truncate or delete what is damaged. If the writers of a compacted topic fail, run "
             "'millrace admin recover --node-dir' instead, which keeps all its records");
     }
     if (!arguments.code && !found->ranges.empty()) {
@@ -309,14 +309,17 @@ int handle_losses(const CommandLine& line, const ClusterArguments& arguments, bo
             "for good with 'millrace storage accept-loss --confirm " +
             found->code() + "'");
     }
+    const ErrorCode code = problems.empty() ? ErrorCode::kFailedPrecondition : ErrorCode::kCorrupt;
+    problems.insert(problems.end(), found->unreadable.begin(), found->unreadable.end());
     const nlohmann::ordered_json json{{"losses", found->ranges},
                                       {"other_damage", found->others},
+                                      {"unreadable", found->unreadable},
                                       {"code", found->code()},
                                       {"accepted", arguments.code.has_value()}};
     const std::string text = line.json() ? server::json_text(json) : join(found->ranges, "\n");
     if (!text.empty() && !print_line(line, text)) return kFailed;
     if (arguments.code && !found->ranges.empty()) remark(line, "readers now skip these events");
-    if (!problems.empty()) return fail(line, {ErrorCode::kCorrupt, join(problems, "; ")});
+    if (!problems.empty()) return fail(line, {code, join(problems, "; ")});
     if (found->ranges.empty()) remark(line, reads_all ? "long-term storage has no damage" : "no damage is known");
     return kDone;
 }

@@ -86,6 +86,9 @@ inline constexpr Feature kShareGroups{kFifthLevel};
 // Each event loop of a node may have its own connection to a built-in bookie.
 inline constexpr Feature kLanes{kFifthLevel};
 
+// A container remembers the objects that long-term storage refuses to read.
+inline constexpr Feature kRefusedObjects{6};
+
 }  // namespace feature
 
 // Returns the level in force, which may rise at any time.

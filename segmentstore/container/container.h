@@ -239,6 +239,7 @@ public:
     // Hold a pass while a call of the scrubber or of the storage waits. REQUIRES: the container has a storage.
     Result<Gate::Pass> enter() { return gate_.enter(); }
     tiering::Scrubber& scrubber() { return mover_.scrubber(); }
+    const tiering::Scrubber& scrubber() const { return mover_.scrubber(); }
     storage::ObjectStorage& storage() { return *options_.storage; }
     // The accepted losses. Valid until the caller suspends.
     const Losses& losses(SegmentKey segment) const { return table_.damage().losses(segment); }

@@ -10,6 +10,7 @@
 #include "segmentstore/state/entry.h"
 #include "segmentstore/state/index_page.h"
 #include "segmentstore/state/merges.h"
+#include "segmentstore/storage/refusal.h"
 #include "segmentstore/tiering/object_format.h"
 
 namespace millrace::container {
@@ -307,6 +308,7 @@ Task<Result<Bytes>> Reader::load_tiered(const Segment& holder, std::int64_t offs
         extent = *page.find(offset);
     }
     if (body) co_return body;
+    if (storage::is_refusal(body.error())) sources_.table.damage().add_refused(extent.object, body.error().detail());
     const bool is_missing = body.error().is(ErrorCode::kNotFound);
     if (!is_missing && !body.error().is(ErrorCode::kCorrupt)) co_return body;
     // Compaction, a merge or a truncation may have replaced the extent meanwhile. The caller then looks again.

@@ -359,6 +359,33 @@ TEST_F(StorageLosses, SeveralLostIndexesAndADamagedOneAreRebuilt) {
     expect_all_events();
 }
 
+TEST_F(StorageLosses, ARefusedIndexIsNoLossAndItsMembersAreNotUnknown) {
+    fill(9);
+    const std::vector<ObjectName> members = members_of(index());
+    storage.fail_reads(index(), ErrorCode::kPermissionDenied);
+    const tiering::StorageFindings found = check();
+    EXPECT_EQ(found.losses, "");
+    EXPECT_FALSE(found.is_mending);
+    EXPECT_THAT(found.unknown, IsEmpty());
+    EXPECT_THAT(container->scrubber().refusals(), HasSubstr(index().to_string()));
+    EXPECT_TRUE(remove_unknown(members).ok());
+    storage.allow_reads();
+    world.run_for(11min);
+    EXPECT_EQ(container->scrubber().refusals(), "");
+    expect_all_events();
+}
+
+TEST_F(StorageLosses, RefusedSnapshotsAreReplacedBeforeAStartNeedsThem) {
+    fill(1);
+    for (const auto& [id, object] : container->objects().objects()) {
+        if (object.snapshot)
+            storage.fail_reads(tiering::object_name(container->id(), id), ErrorCode::kPermissionDenied);
+    }
+    world.run_for(70min);
+    restart();
+    expect_all_events();
+}
+
 TEST_F(StorageLosses, ADeletionFinishesBehindALostIndex) {
     // The first index has only dead members, and the second also has live pages.
     for (const std::string name : {"secret", "password"}) {

@@ -99,8 +99,13 @@ void Damage::suspect(ObjectId object) {
     if (suspects_.size() < kSuspectsMax && suspects_.insert(object).second) review();
 }
 
+void Damage::add_refused(ObjectId object, std::string reason) {
+    if (refused_.size() == kRefusedMax && !refused_.contains(object)) return;
+    if (refused_.insert_or_assign(object, std::move(reason)).second) review();
+}
+
 void Damage::review() const {
-    if (reviewer_ && !(suspects_.empty() && outdated_.empty())) reviewer_();
+    if (reviewer_ && !(suspects_.empty() && refused_.empty() && outdated_.empty())) reviewer_();
 }
 
 }  // namespace millrace::container

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A container's knowledge of damage in long-term storage: the suspect objects, and the losses that an operator has
-// accepted. Both last as *notes*, which are empty internal segments whose names say everything
-// (docs/formats/losses.md). Thread rule: the container's executor.
+// A container's knowledge of damage in long-term storage: the suspect objects, those that the storage refuses to read,
+// and the losses that an operator has accepted. All last as *notes*, which are empty internal segments whose names say
+// everything (docs/formats/losses.md). Thread rule: the container's executor.
 #pragma once
 
 #include <functional>
@@ -58,6 +58,8 @@ class Damage {
 public:
     // Each suspect costs requests, and a storage may have lost millions of objects.
     static constexpr std::size_t kSuspectsMax = 100;
+    // A lifecycle rule may have archived millions too. They have their own limit, so that they cannot hide damage.
+    static constexpr std::size_t kRefusedMax = 100;
 
     // SegmentTable reports each committed creation and truncation. A deletion truncates everything.
     void on_created(std::string_view name);
@@ -72,7 +74,11 @@ public:
     void suspect(ObjectId object);
     void acquit(ObjectId object) { suspects_.erase(object); }
     const std::set<ObjectId>& suspects() const { return suspects_; }
-    // Asks the scrubber to examine the suspects again.
+    // Remembers an object that is unreadable for now. The scrubber tries it until it can read it.
+    void add_refused(ObjectId object, std::string reason);
+    void remove_refused(ObjectId object) { refused_.erase(object); }
+    const std::map<ObjectId, std::string>& refused() const { return refused_; }
+    // Asks the scrubber to examine the suspects and the refused objects again.
     void review() const;
     void set_reviewer(std::function<void()> reviewer) { reviewer_ = std::move(reviewer); }
 
@@ -81,6 +87,7 @@ private:
     const Losses none_;
     std::vector<std::string> outdated_;
     std::set<ObjectId> suspects_;
+    std::map<ObjectId, std::string> refused_;
     std::function<void()> reviewer_;
 };
 

@@ -4,8 +4,8 @@
 // absent. A caller may remove an object only after committing evidence that nothing refers to it. A removal can take
 // effect long after it has failed, so a caller never writes a name for which it has sent one. The storage does not
 // interpret the bytes (docs/formats/object.md); readers must verify them.
-// Errors of every call: kUnavailable (the storage is missing or not ours at present), kIo, kClosed. The storage never
-// retries; callers do.
+// Errors of every call: kUnavailable (the storage is missing or not ours at present), kPermissionDenied (see
+// refusal.h), kIo, kClosed. The storage never retries; callers do.
 // Thread rule: one executor. Lifetime: outlives its writers and calls.
 #pragma once
 

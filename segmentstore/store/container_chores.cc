@@ -5,6 +5,7 @@
 
 #include "common/base/text.h"
 #include "segmentstore/log/erasure_timer.h"
+#include "segmentstore/storage/refusal.h"
 #include "segmentstore/store/container_host.h"
 #include "segmentstore/tables/shared.h"
 #include "segmentstore/tables/tables.h"
@@ -159,6 +160,7 @@ Task<void> ContainerHost::settle_losses(Place& place, Chore chore, WorkPtr work)
         if (found.is_mending) co_return Error{ErrorCode::kUnavailable, "a damaged object is being replaced"};
         MR_CO_TRY(topics::LossPlan plan, co_await topics::plan_losses(*container));
         work->left_behind = plan.lines.empty() && plan.refusals.empty() ? found.losses : join(plan.refusals, "; ");
+        work->refusals = container->scrubber().refusals();
         if (chore != Chore::kAcceptLosses) work->losses = plan.lines;
         if (!confirmed || confirmed->losses != plan.lines || place.chores[chore] != work) co_return ok();
         co_return co_await topics::accept_losses(*container, std::move(plan));
@@ -166,6 +168,12 @@ Task<void> ContainerHost::settle_losses(Place& place, Chore chore, WorkPtr work)
     while (place.chores[chore] == work) {
         const Result<void> settled = co_await settle();
         if (settled) co_return work->obstacle.clear();
+        // The borders of a loss depend on the objects around it.
+        if (storage::is_refusal(settled.error())) {
+            work->refusals = storage::kRefusesToRead + ("what container " + to_string(place.id)) +
+                             " needs to list its losses: " + settled.error().detail();
+            co_return work->obstacle.clear();
+        }
         work->obstacle = settled.error().detail();
         co_await sleep_for(parts_.runtime.clock, kListingRetry);
     }
@@ -181,10 +189,12 @@ Task<void> ContainerHost::check_storage(Place& place, Chore chore, WorkPtr work)
             co_await sleep_for(parts_.runtime.clock, kListingRetry);
             continue;
         }
+        if (chore != Chore::kErase || found->hides_unknown) work->refusals = container->scrubber().refusals();
         if (chore != Chore::kErase)
             work->left_behind = found->losses;
         else if (found->hides_unknown)
-            work->left_behind = found->losses + ", so unknown objects cannot be told from the members of an index";
+            work->left_behind = (found->losses.empty() ? "an index is unreadable for now" : found->losses) +
+                                ", so unknown objects cannot be told from the members of an index";
         else if (!found->unknown.empty())
             work->left_behind = describe_unknown(found->unknown);
         if (chore == Chore::kCheck) work->unknown = std::move(found->unknown);
@@ -216,6 +226,7 @@ void ContainerHost::add_progress(Chore chore, ChoreProgress& progress) const {
         if (work && obstacle.empty()) {
             progress.covered.insert(place.id);
             if (!work->left_behind.empty()) progress.left_behind.push_back(work->left_behind);
+            if (progress.refusals.empty()) progress.refusals = work->refusals;
             progress.unknown.insert(progress.unknown.end(), work->unknown.begin(), work->unknown.end());
             progress.losses.insert(progress.losses.end(), work->losses.begin(), work->losses.end());
         }

@@ -7,6 +7,7 @@
 #include "common/base/text.h"
 #include "common/runtime/backoff.h"
 #include "common/telemetry/log.h"
+#include "segmentstore/storage/refusal.h"
 #include "segmentstore/tables/tables.h"
 #include "segmentstore/topics/cleaner.h"
 #include "segmentstore/topics/partition_gauges.h"
@@ -221,12 +222,24 @@ std::string ContainerHost::halted() const {
                 all.push_back(join(found, "; ") +
                               ". Restore the objects from a backup, or run 'millrace storage accept-loss'");
         }
-        const bool does_not_open = place.failing && place.wanted && place.error;
+        const bool does_not_open = place.failing && place.wanted && place.error && !storage::is_refusal(*place.error);
         if (!place.halted && !does_not_open) continue;
         all.push_back("container " + std::to_string(place.id.number()) +
                       (place.halted ? " is halted: " : " does not open: ") + place.error->detail());
     }
     return join(all, "; ");
+}
+
+std::string ContainerHost::refusals() const {
+    for (const Place& place : places_) {
+        if (place.failing && place.wanted && place.error && storage::is_refusal(*place.error))
+            return "container " + to_string(place.id) + " does not open: " + place.error->detail();
+    }
+    for (const Place& place : places_) {
+        const ContainerHandle& serving = parts_.directory.find(place.id);
+        if (std::string refusals = serving ? serving->scrubber().refusals() : ""; !refusals.empty()) return refusals;
+    }
+    return "";
 }
 
 std::string ContainerHost::cleaner_trouble() const {

@@ -42,6 +42,7 @@ struct ChoreProgress {
     std::set<ContainerId> covered;
     std::string obstacle;  // what the first unfinished container waits for; empty if all have finished
     std::vector<std::string> left_behind;
+    std::string refusals;  // of the first container that has any
     std::vector<storage::ObjectName> unknown;
     std::vector<std::string> losses;
 };
@@ -104,6 +105,8 @@ public:
     std::optional<Error> total_damage() const;
     // Describes the containers that are down because of damage or a failure to open, or have lost objects.
     std::string halted() const;
+    // Describes the first container whose objects long-term storage refuses to read.
+    std::string refusals() const;
     // See topics::Cleaner::trouble().
     std::string cleaner_trouble() const;
 
@@ -123,6 +126,7 @@ private:
     struct Work {
         std::string obstacle;  // empty once the work is done
         std::string left_behind{};
+        std::string refusals{};                      // see Scrubber::refusals()
         std::vector<storage::ObjectName> unknown{};  // the result of a check
         std::vector<std::string> losses{};           // the result of a list
     };

@@ -211,6 +211,10 @@ public:
     virtual std::string storage_trouble() const = 0;
     // Describes why compaction, and with it erasure, is held up; empty if it works.
     virtual std::string compaction_trouble() const = 0;
+    // Names objects that long-term storage refuses to read, with its reason; empty if none is known.
+    virtual std::string refusals() const = 0;
+    // Describes why the scrub of a container has stalled; empty if all advance.
+    virtual std::string scrub_stall() const = 0;
     // Counts the objects in long-term storage that the containers do not know, in a sentence; empty if there are none.
     virtual std::string unknown_objects() const = 0;
     // Describes why the journal cannot add a file, or why the logs are blocked; empty if healthy. With the store's own

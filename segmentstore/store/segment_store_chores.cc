@@ -55,6 +55,7 @@ cluster::ChoreStep SegmentStoreImpl::begin_chore(cluster::Chore chore) {
                                     hex_digits(digest, 8) + ")");
         }
         report.containers = std::move(progress.covered);
+        if (!progress.refusals.empty()) progress.left_behind.push_back(progress.refusals);
         report.obstacle = join(progress.left_behind, "; ");
         co_return true;
     };

@@ -62,12 +62,15 @@ public:
     Health health() const override;
     std::string storage_trouble() const override;
     std::string compaction_trouble() const override;
+    std::string refusals() const override;
+    std::string scrub_stall() const override;
     std::string unknown_objects() const override;
     std::string journal_trouble() const override;
     std::string halted() const override;
     Task<Error> failed() override;
 
 private:
+    std::string first_trouble(std::string Shard::Report::* trouble) const;
     // Defined in segment_store.cc.
     // Opens the journal, the storage directory, and the format file that ties them together.
     Task<Result<void>> open_journal(GuardStorage guard);

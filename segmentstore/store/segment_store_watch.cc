@@ -123,20 +123,24 @@ SegmentStore::Health SegmentStoreImpl::health() const {
 }
 
 std::string SegmentStoreImpl::storage_trouble() const {
-    for (const Shard::Report& report : reports()) {
-        if (!report.storage_trouble.empty()) return report.storage_trouble;
-    }
+    if (std::string trouble = first_trouble(&Shard::Report::storage_trouble); !trouble.empty()) return trouble;
     if (std::string lack = storage_->lack_of_space(); !lack.empty() || !backlog_.grows()) return lack;
     return "it is slower than the writers: " + std::to_string(backlog_.bytes() >> 20) +
            " MiB wait in the journal, and keep growing. Write less, or speed the storage up";
 }
 
-std::string SegmentStoreImpl::compaction_trouble() const {
+std::string SegmentStoreImpl::first_trouble(std::string Shard::Report::* trouble) const {
     for (const Shard::Report& report : reports()) {
-        if (!report.compaction_trouble.empty()) return report.compaction_trouble;
+        if (!(report.*trouble).empty()) return report.*trouble;
     }
     return {};
 }
+
+std::string SegmentStoreImpl::compaction_trouble() const { return first_trouble(&Shard::Report::compaction_trouble); }
+
+std::string SegmentStoreImpl::refusals() const { return first_trouble(&Shard::Report::refusals); }
+
+std::string SegmentStoreImpl::scrub_stall() const { return first_trouble(&Shard::Report::scrub_stall); }
 
 std::string SegmentStoreImpl::unknown_objects() const {
     std::size_t count = 0;

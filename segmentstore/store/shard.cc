@@ -187,10 +187,12 @@ Shard::Report Shard::report() const {
         report.is_full = report.is_full || one.full();
         if (report.storage_trouble.empty()) report.storage_trouble = one.tiering_trouble();
         if (report.compaction_trouble.empty()) report.compaction_trouble = one.compaction_trouble();
+        if (report.scrub_stall.empty()) report.scrub_stall = one.scrubber().stall();
         report.unknown_objects += one.storage_check().lasting_unknown().size();
         report.segments += one.counts().segments;
     });
     if (host_) report.halted = host_->halted();
+    if (host_) report.refusals = host_->refusals();
     if (host_ && report.compaction_trouble.empty()) report.compaction_trouble = host_->cleaner_trouble();
     report.untiered_bytes = pace_.untiered_bytes();
     report.cache_bytes = cache_.bytes();

@@ -56,6 +56,8 @@ public:
         std::string storage_trouble;
         std::string compaction_trouble;
         std::string halted;
+        std::string refusals;
+        std::string scrub_stall;
         std::size_t unknown_objects = 0;
         std::uint64_t segments = 0;
         std::uint64_t untiered_bytes = 0;

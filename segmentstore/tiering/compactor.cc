@@ -10,6 +10,7 @@
 #include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
 #include "common/telemetry/log.h"
+#include "segmentstore/storage/refusal.h"
 
 namespace millrace::tiering {
 
@@ -298,7 +299,10 @@ Task<Result<void>> Compactor::skip_unreadable(ObjectId id, Error error) {
     MR_CO_TRY_VOID(co_await parts_.steps.container().prove_ownership());
     if (!is_in_use(id) || is_set_aside(id)) co_return ok();
     MR_PROBE("compaction.skipped_unreadable");
-    if (objects().find(id)->role != ObjectTable::Role::kIndex) parts_.table.damage().suspect(id);
+    if (storage::is_refusal(error))
+        parts_.table.damage().add_refused(id, error.detail());
+    else if (objects().find(id)->role != ObjectTable::Role::kIndex)
+        parts_.table.damage().suspect(id);
     parts_.metrics.compaction_failures.add();
     SetAside& entry = set_aside_[id];
     entry.until = parts_.clock.now() + kSetAsideAges * options_.max_age;

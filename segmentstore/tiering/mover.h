@@ -82,6 +82,7 @@ public:
     Ticket flush(bool erases);
     std::string missing(const Ticket& ticket) const;
     Scrubber& scrubber() { return scrubber_; }
+    const Scrubber& scrubber() const { return scrubber_; }
     StorageCheck& check() { return check_; }
     const StorageCheck& check() const { return check_; }
 

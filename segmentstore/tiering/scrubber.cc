@@ -4,10 +4,13 @@
 #include "segmentstore/tiering/scrubber.h"
 
 #include <algorithm>
+#include <optional>
 #include <utility>
 
 #include "common/base/crc32c.h"
 #include "common/runtime/at_once.h"
+#include "common/telemetry/log.h"
+#include "segmentstore/storage/refusal.h"
 #include "segmentstore/tiering/index_rebuilder.h"
 #include "segmentstore/tiering/object_writer.h"
 #include "segmentstore/tiering/source_reader.h"
@@ -18,6 +21,8 @@ namespace {
 
 // A round of the scrub begins after this many times max_age, which is an hour by default.
 constexpr int kScrubRoundAges = 12;
+// The scrub counts as stalled after this many rounds without progress.
+constexpr int kStalledRounds = 3;
 // The requests for an object's lists count as this many bytes, so that the rate limits them too.
 constexpr std::uint64_t kObjectCostBytes = 256 * 1024;
 // All containers verify at the same time, and share the storage with readers. An error repeats one step.
@@ -43,8 +48,17 @@ Task<void> Scrubber::scrub() {
                            std::chrono::ceil<std::chrono::milliseconds>(round).count();
     for (auto pause = round / 16 * (1 + parts_.steps.id().number() % 16); check_running(); pause = round) {
         co_await pause_until(parts_.clock.now() + pause);
-        // The mover reports a storage that is unwell, and the next round goes on where this one has ended.
-        if (check_running()) (void)co_await scrub_due(done_ms);
+        if (!check_running()) break;
+        // After an error, the next round goes on where this one has ended.
+        const Result<void> scrubbed = co_await scrub_due(done_ms);
+        failed_rounds_ = scrubbed ? 0 : failed_rounds_ + 1;
+        if (failed_rounds_ < kStalledRounds) {
+            stall_.clear();
+            continue;
+        }
+        stall_ = "the scrub of container " + to_string(parts_.steps.id()) + " has not advanced for " +
+                 std::to_string(failed_rounds_) + " rounds: " + scrubbed.error().detail();
+        if (failed_rounds_ == kStalledRounds) MR_LOG_WARN("the scrub is stalled", {"reason", stall_});
     }
 }
 
@@ -62,15 +76,35 @@ Task<Result<void>> Scrubber::scrub_due(std::int64_t& done_ms) {
             if (due_ms < now_ms) due.emplace(due_ms, used.object);
         }
     }
+    // A stalled scrub also tries the next object. If that works, the fault concerns only the first.
+    std::optional<std::pair<ObjectId, Error>> passed;
     for (const auto& [due_ms, object] : due) {
+        if (!passed) done_ms = due_ms;
+        const Result<void> read = note_read(object.id, co_await read_object(object, true));
+        if (!read && (passed || failed_rounds_ < kStalledRounds)) co_return read;
+        if (!read) {
+            passed.emplace(object.id, read.error());
+            continue;
+        }
+        if (passed) parts_.table.damage().add_refused(passed->first, passed->second.detail());
+        passed.reset();
         done_ms = due_ms;
-        const Result<void> read = co_await read_object(object, true);
-        if (read) continue;
-        if (!is_loss(read.error()) && !read.error().is(ErrorCode::kIo)) co_return read;
-        parts_.table.damage().suspect(object.id);
+        failed_rounds_ = 0;
     }
+    if (passed) co_return passed->second;
     done_ms = now_ms;
     co_return ok();
+}
+
+Result<void> Scrubber::note_read(ObjectId id, Result<void> read) {
+    if (read) return read;
+    if (storage::is_refusal(read.error()))
+        parts_.table.damage().add_refused(id, read.error().detail());
+    else if (is_loss(read.error()) || read.error().is(ErrorCode::kIo))
+        parts_.table.damage().suspect(id);
+    else
+        return read;
+    return ok();
 }
 
 Task<Result<void>> Scrubber::read_all(ObjectId& done, std::function<bool()> is_wanted) {
@@ -81,10 +115,7 @@ Task<Result<void>> Scrubber::read_all(ObjectId& done, std::function<bool()> is_w
         for (; next != objects.end() && step.size() < kObjectsPerStep; ++next) step.push_back(next->second.object);
         const auto read_one = [&](std::size_t index) -> Task<Result<void>> {
             if (!is_wanted()) co_return Error{ErrorCode::kCancelled, "the verification has ended"};
-            const Result<void> read = co_await read_object(step[index], false);
-            if (!read && !is_loss(read.error()) && !read.error().is(ErrorCode::kIo)) co_return read;
-            if (!read) parts_.table.damage().suspect(step[index].id);
-            co_return ok();
+            co_return note_read(step[index].id, co_await read_object(step[index], false));
         };
         MR_CO_TRY_VOID(co_await for_each_at_once(executor, step.size(), read_one, kObjectsAtOnce));
         done = step.back().id;
@@ -102,6 +133,7 @@ Task<Result<void>> Scrubber::check_sizes() {
         if (object.role == container::ObjectTable::Role::kIndex) co_return ok();
         MR_CO_TRY_VOID(check_running());
         const Result<std::uint64_t> size = co_await parts_.storage->size(parts_.steps.name_of(object.id));
+        if (!size && storage::is_refusal(size.error())) co_return note_read(object.id, size.error());
         if (!size && !is_loss(size.error())) co_return size.error();
         if (size && *size <= kObjectHeaderBytes + object.bytes) parts_.table.damage().suspect(object.id);
         co_return ok();

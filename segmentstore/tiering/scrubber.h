@@ -2,7 +2,8 @@
 //
 // Finds damage in long-term storage (docs/internals/decisions/damage.md). It reads each object once in a period, and
 // examines the suspects that it, a reader, the compactor or the StorageCheck has found. The examination names the
-// damaged extents, and has the compactor replace an object if a copy of it would be better.
+// damaged extents, and has the compactor replace an object if a copy of it would be better. An object that the
+// storage refuses to read is no suspect: the scrubber names it, and tries it again with each examination.
 // Thread rule: the container's executor. Lifetime: all calls have ended before destruction; the parts outlive it.
 #pragma once
 
@@ -55,6 +56,10 @@ public:
     const std::vector<container::ObjectId>& others() const { return others_; }
     // Names the first few of both. Empty if there are none.
     std::string report() const;
+    // Names the objects that are unreadable for now, with the storage's reason. Empty if there are none.
+    std::string refusals() const;
+    // Says why the scrub has not advanced for some rounds. Empty if it has.
+    const std::string& stall() const { return stall_; }
     // The name under which an operator knows the segment.
     std::string title_of(const std::string& segment) const;
 
@@ -78,6 +83,11 @@ private:
     Task<Result<void>> scrub_due(std::int64_t& done_ms);
     // Reads the whole object. is_loss() tells its damage from other errors.
     Task<Result<void>> read_object(container::ObjectTable::Object object, bool is_paced);
+    // Records a failed read as a suspect or as refused. Returns the error if it says nothing about this object.
+    Result<void> note_read(ObjectId id, Result<void> read);
+    Task<Result<void>> retry_refused();
+    // Sets the note that makes a later owner examine the object.
+    void keep_refusal(ObjectId id);
     Task<Result<void>> pay(std::uint64_t bytes, bool is_paced);
     // `wanted` has the objects, and all indexes above them.
     Task<Result<References>> references_to(const std::set<ObjectId>& wanted);
@@ -91,6 +101,9 @@ private:
     const TieringOptions& options_;
     std::vector<DamagedExtent> extents_;
     std::vector<ObjectId> others_;
+    std::string logged_refusals_;
+    int failed_rounds_ = 0;  // since the scrub has last advanced
+    std::string stall_;
     std::map<std::string, std::function<bool()>> rewriters_;
     Permits examining_{1};
     bool is_review_due_ = false;

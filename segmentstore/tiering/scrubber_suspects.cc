@@ -9,6 +9,7 @@
 #include "segmentstore/state/entry.h"
 #include "segmentstore/state/index_page.h"
 #include "segmentstore/state/segment_frames.h"
+#include "segmentstore/storage/refusal.h"
 #include "segmentstore/tiering/index_rebuilder.h"
 #include "segmentstore/tiering/object_writer.h"
 #include "segmentstore/tiering/scrubber.h"
@@ -38,6 +39,12 @@ std::string offsets_around(const container::SegmentFrames& frames, const TieredE
     return ", between the offsets " + to_string(from) + " and " + to_string(to);
 }
 
+// Whether the object may be the member of an index that is unreadable for now. Members are older than their index.
+bool is_hidden(const StorageCheck::UsedObjects& objects, container::ObjectId id) {
+    return !objects.contains(id) && std::any_of(objects.upper_bound(id), objects.end(),
+                                                [](const auto& one) { return one.second.hides_members; });
+}
+
 }  // namespace
 
 Task<void> Scrubber::watch() {
@@ -50,11 +57,11 @@ Task<void> Scrubber::watch() {
     damage.review();
     bool is_settled = false;
     for (MonotonicTime due; check_running();) {
-        if (!is_review_due_ && damage.suspects().empty()) {
+        if (!is_review_due_ && damage.suspects().empty() && damage.refused().empty()) {
             co_await wake_.wait();
         } else if (!is_review_due_ && clock.now() < due) {
             co_await wake_.wait_until(clock, due);
-        } else if (!is_review_due_ && is_settled && !parts_.check.losses().empty()) {
+        } else if (!is_review_due_ && is_settled && !parts_.check.losses().empty() && damage.refused().empty()) {
             // The check watches for a restore at a lower price, and then asks for a review.
             due = clock.now() + options_.max_age;
         } else {
@@ -93,6 +100,7 @@ Task<Result<Scrubber::References>> Scrubber::references_to(const std::set<Object
             MR_CO_TRY_VOID(check_running());
             ShelfReader reader{*parts_.storage, parts_.steps.id(), shelf.place};
             const Result<std::vector<container::ShelvedRow>> rows = co_await reader.rows();
+            if (!rows && storage::is_refusal(rows.error())) (void)note_read(shelf.place.id(), rows.error());
             if (!rows && !is_loss(rows.error())) co_return rows.error();
             if (!rows) continue;
             for (const container::ShelvedRow& one : *rows) {
@@ -112,8 +120,10 @@ Task<Result<Scrubber::References>> Scrubber::references_to(const std::set<Object
         }
         MR_CO_TRY_VOID(check_running());
         const StoredExtent stored{0, extent.offset, extent.position, extent.length, extent.crc};
-        MR_CO_TRY(const Bytes page, co_await read_extent(*parts_.storage, parts_.steps.name_of(extent.object), stored));
-        MR_CO_TRY(const std::vector<TieredExtent> listed, container::decode_page(extent, page.view()));
+        const Result<Bytes> page = co_await read_extent(*parts_.storage, parts_.steps.name_of(extent.object), stored);
+        if (!page && storage::is_refusal(page.error())) (void)note_read(extent.object, page.error());
+        if (!page) co_return page.error();
+        MR_CO_TRY(const std::vector<TieredExtent> listed, container::decode_page(extent, page->view()));
         add(one.key, one.segment, one.start, listed);
     }
     co_return found;
@@ -178,12 +188,41 @@ Task<void> Scrubber::fetch_from_log(const References& damaged) {
     }
 }
 
+// Nodes of an older level would take a refused object with a note for a damaged one.
+void Scrubber::keep_refusal(ObjectId id) {
+    if (allows(options_.level(), feature::kRefusedObjects) && parts_.table.damage().refused().contains(id))
+        parts_.steps.container().set_note(container::note_of(id), true);
+}
+
+Task<Result<void>> Scrubber::retry_refused() {
+    container::Damage& damage = parts_.table.damage();
+    if (damage.refused().empty()) co_return ok();
+    MR_CO_TRY(const Objects objects, co_await parts_.check.used_objects());
+    for (const auto refused = damage.refused(); const auto& [id, reason] : refused) {
+        if (is_hidden(objects, id)) continue;
+        Result<void> read = ok();
+        if (objects.contains(id)) read = co_await read_object(objects.at(id).object, false);
+        MR_CO_TRY_VOID(check_running());
+        if (!note_read(id, read)) continue;
+        if (!read && storage::is_refusal(read.error())) {
+            keep_refusal(id);
+            continue;
+        }
+        damage.remove_refused(id);
+        if (!damage.suspects().contains(id)) parts_.steps.container().set_note(container::note_of(id), false);
+    }
+    if (const std::string now = refusals(); std::exchange(logged_refusals_, now) != now && !now.empty())
+        MR_LOG_WARN("objects are unreadable for now", {"container", to_string(parts_.steps.id())}, {"reason", now});
+    co_return ok();
+}
+
 Task<Result<bool>> Scrubber::examine() {
     using enum container::ObjectTable::Role;
     const Permits::Permit turn = co_await examining_.take();
     TieredContainer& container = parts_.steps.container();
     container::Damage& damage = parts_.table.damage();
     for (const std::string& note : damage.take_outdated()) container.set_note(note, false);
+    MR_CO_TRY_VOID(co_await retry_refused());
     const std::set<ObjectId> suspects = damage.suspects();
     if (suspects.empty()) co_return false;
 
@@ -191,8 +230,10 @@ Task<Result<bool>> Scrubber::examine() {
     MR_CO_TRY(const Objects objects, co_await parts_.check.used_objects());
     std::map<ObjectId, std::vector<ObjectId>> chains;  // each suspect in use, followed by the indexes above it
     std::set<ObjectId> wanted;
+    std::set<ObjectId> refused;
     for (const ObjectId id : suspects) {
         if (!objects.contains(id)) continue;
+        if (objects.at(id).hides_members) refused.insert(id);
         if (objects.at(id).object.role == kIndex) {
             parts_.check.check_soon();
             continue;
@@ -204,13 +245,17 @@ Task<Result<bool>> Scrubber::examine() {
     MR_CO_TRY(References references, co_await references_to(wanted));
     References damaged;
     for (const auto& [id, chain] : chains) {
-        MR_CO_TRY(std::vector<Reference> unreadable, co_await unreadable_among(std::move(references[id])));
-        if (unreadable.empty()) {
-            const Result<void> read = co_await read_object(objects.at(id).object, false);
-            if (read) continue;
-            if (!is_loss(read.error()) && !read.error().is(ErrorCode::kIo)) co_return read.error();
-        }
-        damaged[id] = std::move(unreadable);
+        Result<std::vector<Reference>> unreadable = co_await unreadable_among(std::move(references[id]));
+        Result<void> read = ok();
+        if (!unreadable)
+            read = unreadable.error();
+        else if (unreadable->empty())
+            read = co_await read_object(objects.at(id).object, false);
+        MR_CO_TRY_VOID(note_read(id, read));
+        if (!read && storage::is_refusal(read.error()))
+            refused.insert(id);
+        else if (!read || !unreadable->empty())
+            damaged[id] = std::move(*unreadable);
     }
     co_await fetch_from_log(damaged);
     // A successor may have removed the objects, and so may this owner.
@@ -245,8 +290,12 @@ Task<Result<bool>> Scrubber::examine() {
     }
     std::ranges::sort(extents_, {}, [](const DamagedExtent& one) { return std::pair{one.key, one.extent.offset}; });
     for (const ObjectId id : suspects) {
+        if (is_hidden(objects, id)) continue;
         if (!damaged.contains(id)) damage.acquit(id);
-        container.set_note(container::note_of(id), damaged.contains(id));
+        if (refused.contains(id))
+            keep_refusal(id);
+        else
+            container.set_note(container::note_of(id), damaged.contains(id));
     }
     parts_.metrics.damaged_objects.set(static_cast<double>(damaged.size()));
     if (const std::string now = report(); !now.empty() && now != before)
@@ -275,6 +324,15 @@ std::string Scrubber::title_of(const std::string& segment) const {
         if (const auto owner = parts_.table.find(key)) return "the cleaned part of segment " + owner->name;
     }
     return "'" + segment + "' of container " + to_string(parts_.steps.id());
+}
+
+std::string Scrubber::refusals() const {
+    const std::map<ObjectId, std::string>& refused = parts_.table.damage().refused();
+    if (refused.empty()) return {};
+    std::string more = refused.size() == container::Damage::kRefusedMax ? " and at least " : " and ";
+    more = refused.size() > 1 ? more + std::to_string(refused.size() - 1) + " more" : "";
+    return storage::kRefusesToRead + ("object " + parts_.steps.name_of(refused.begin()->first).to_string()) + more +
+           ", which is no damage, so delete nothing: " + refused.begin()->second;
 }
 
 std::string Scrubber::report() const {

@@ -8,6 +8,7 @@
 
 #include "common/base/crc32c.h"
 #include "common/runtime/executor.h"
+#include "segmentstore/storage/refusal.h"
 #include "segmentstore/tiering/index_rebuilder.h"
 
 namespace millrace::tiering {
@@ -25,8 +26,8 @@ Task<Result<Bytes>> ShelfReader::read(std::uint64_t position, std::size_t length
             co_return bytes;
         }
         if (bytes || is_loss(bytes.error())) continue;
-        // A bad sector concerns only one copy, but a storage that is away has neither.
-        if (!bytes.error().is(ErrorCode::kIo)) co_return bytes;
+        // A bad sector or a refusal may concern only one copy, but a storage that is away has neither.
+        if (!bytes.error().is(ErrorCode::kIo) && !storage::is_refusal(bytes.error())) co_return bytes;
         trouble = bytes.error();
     }
     if (trouble) co_return *trouble;

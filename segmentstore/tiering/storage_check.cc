@@ -9,6 +9,7 @@
 #include "common/base/crc32c.h"
 #include "common/runtime/mutant.h"
 #include "common/telemetry/log.h"
+#include "segmentstore/storage/refusal.h"
 #include "segmentstore/tiering/index_rebuilder.h"
 #include "segmentstore/tiering/object_writer.h"
 
@@ -68,6 +69,7 @@ struct StorageCheck::Census {
     std::map<ObjectId, Known> known;
     std::set<ObjectId> missing;
     std::set<ObjectId> lost_indexes;  // missing or damaged
+    ObjectId newest_unread_index;     // lost or refused; only older objects can be its members
     StorageFindings findings;
     UsedObjects* used = nullptr;  // gets the members too, if it is set
 
@@ -99,8 +101,12 @@ Task<void> StorageCheck::run() {
             for (const ObjectId id : anchor->objects()) {
                 const Result<bool> is_damaged = co_await is_damaged_snapshot(
                     parts_.steps, *parts_.storage, {id, anchor->lsn, anchor->body_bytes, anchor->body_crc});
-                if (!is_damaged || !*is_damaged) continue;
-                MR_LOG_WARN("a damaged snapshot is replaced", {"object", parts_.steps.name_of(id).to_string()});
+                if (is_damaged ? !*is_damaged : !storage::is_refusal(is_damaged.error())) continue;
+                // A lifecycle rule archives the snapshot of an idle container, which then could not open again.
+                if (is_damaged)
+                    MR_LOG_WARN("a damaged snapshot is replaced", {"object", parts_.steps.name_of(id).to_string()});
+                else
+                    MR_LOG_WARN("an unreadable snapshot is replaced", {"reason", is_damaged.error()});
                 parts_.renew_snapshot();
             }
             if (parts_.snapshots.lacks_copy()) parts_.renew_snapshot();
@@ -163,6 +169,12 @@ Task<Result<void>> StorageCheck::count_members(Census& census) {
         if (!at->second.is_index) continue;
         if (parts_.steps.container().stopped()) co_return Error{ErrorCode::kClosed, "the container stopped"};
         const Result<IndexObject> index = co_await read_index(*parts_.storage, parts_.steps.name_of(id));
+        if (!index) census.newest_unread_index = std::max(census.newest_unread_index, id);
+        if (!index && storage::is_refusal(index.error())) {
+            parts_.damage.add_refused(id, index.error().detail());
+            if (census.used != nullptr) census.used->at(id).hides_members = true;
+            continue;
+        }
         if (!index && !is_loss(index.error())) co_return index.error();
         if (!index) {
             census.lost_indexes.insert(id);
@@ -195,7 +207,7 @@ Task<Result<void>> StorageCheck::find_unknown(Census& census) {
     for (const storage::ObjectName& name : census.listed) {
         const ObjectId id{name.epoch, name.sequence};
         if (census.known.contains(id)) continue;
-        if (census.lost_indexes.upper_bound(id) != census.lost_indexes.end()) {
+        if (id < census.newest_unread_index) {
             census.findings.hides_unknown = true;
             continue;
         }
@@ -294,10 +306,11 @@ Task<Result<void>> StorageCheck::remove_unknown(std::vector<storage::ObjectName>
         if (parts_.steps.container().stopped()) co_return Error{ErrorCode::kClosed, "the container stopped"};
         const Result<void> read = co_await read_outline(*parts_.storage, parts_.steps.name_of(id));
         if (read || !is_needed(census.chain(id).back())) continue;
-        if (!is_loss(read.error())) co_return read;
+        if (!is_loss(read.error()) && !storage::is_refusal(read.error())) co_return read;
         co_return Error{ErrorCode::kFailedPrecondition,
                         "object " + parts_.steps.name_of(id).to_string() +
-                            " is damaged, and an unknown object may be the last copy of its events"};
+                            (is_loss(read.error()) ? " is damaged" : " is unreadable for now") +
+                            ", and an unknown object may be the last copy of its events"};
     }
     for (const storage::ObjectName& name : doomed) {
         if (parts_.steps.container().stopped()) co_return Error{ErrorCode::kClosed, "the container stopped"};

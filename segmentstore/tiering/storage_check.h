@@ -25,7 +25,7 @@ struct StorageFindings {
     bool is_mending = false;
     // The objects that no state of the container knows, sorted.
     std::vector<storage::ObjectName> unknown;
-    // An older object may be the member of a lost index, so `unknown` omits such objects.
+    // An older object may be the member of a lost or refused index, so `unknown` omits such objects.
     bool hides_unknown = false;
 };
 
@@ -55,9 +55,11 @@ public:
     struct UsedObject {
         container::ObjectTable::Object object;
         container::ObjectId parent;  // the index that lists it; itself if the table does
+        bool hides_members = false;  // it is an index that the storage refuses to read
     };
     using UsedObjects = std::map<container::ObjectId, UsedObject>;
-    // Returns the objects in use, without snapshots and the members of lost indexes. Errors: those of the storage.
+    // Returns the objects in use, without snapshots and the members of lost or refused indexes.
+    // Errors: those of the storage.
     Task<Result<UsedObjects>> used_objects();
 
     // Errors: those of the storage, and kUnavailable if compaction has overtaken the check. Try again after them.

@@ -816,6 +816,104 @@ TEST_F(DamageTest, TheScrubAndItsFindingsOutlastRestartsUntilTheObjectIsRestored
     EXPECT_EQ(container->segments().size(), 1u);
 }
 
+class RefusalTest : public DamageTest {
+protected:
+    void refuse(const TieredExtent& extent, ErrorCode code = ErrorCode::kPermissionDenied) {
+        storage.fail_reads(object_of(extent), code);
+    }
+    bool names(const std::string& text, const TieredExtent& extent) const {
+        return text.find(object_of(extent).to_string()) != std::string::npos;
+    }
+    tiering::Scrubber& scrubber() { return container->scrubber(); }
+};
+
+TEST_F(RefusalTest, TheScrubGoesOnAndNamesTheObjectUntilItIsReadable) {
+    tiering.scrub_every = 24h;
+    start();
+    produce_windows({"a", "b", "c"});
+    restart();
+    refuse(extents()[0]);
+    world.run_for(26h);
+    flip(extents()[1]);
+    world.run_for(26h);
+    for (int start = 0; start < 2; ++start, restart(), world.run_for(10s)) {
+        EXPECT_TRUE(names(scrubber().refusals(), extents()[0]));
+        EXPECT_TRUE(scrubber().refusals().ends_with("the fake storage has its reasons"));
+        EXPECT_TRUE(names(scrubber().report(), extents()[1]));
+        EXPECT_FALSE(names(scrubber().report(), extents()[0]));
+    }
+    EXPECT_EQ(scrubber().stall(), "");
+    flip(extents()[1]);
+    storage.allow_reads();
+    world.run_for(11min);
+    EXPECT_EQ(scrubber().refusals(), "");
+    EXPECT_EQ(container->segments().size(), 1u);
+}
+
+TEST_F(RefusalTest, NoAcceptanceGivesUpARefusedObject) {
+    start();
+    produce_windows({"a", "b", "c"});
+    flip(extents()[1]);
+    restart();
+    EXPECT_EQ(verify().lines.size(), 1u);
+    refuse(extents()[1]);
+    const LossPlan plan = verify();
+    EXPECT_TRUE(plan.losses.empty() && plan.refusals.empty());
+
+    // The borders of a loss may not move into a refused neighbour.
+    storage.allow_reads();
+    refuse(extents()[2]);
+    restart();
+    world.run_for(10s);
+    const Result<LossPlan> wider = world.run([&] { return plan_losses(*container); });
+    ASSERT_FALSE(wider.ok());
+    EXPECT_TRUE(wider.error().is(ErrorCode::kPermissionDenied));
+    storage.allow_reads();
+    accept();
+    EXPECT_EQ(consumed(), (Values{"a", "c"}));
+}
+
+TEST_F(RefusalTest, AReaderNamesItWithoutANoteBesideOlderNodes) {
+    tiering.level = [] { return kOldestLevel; };
+    start();
+    produce_windows({"a", "b"});
+    restart();
+    refuse(extents()[1]);
+    EXPECT_EQ(consumed(), (Values{"a", "failed"}));
+    world.run_for(10s);
+    EXPECT_TRUE(names(scrubber().refusals(), extents()[1]));
+    EXPECT_EQ(scrubber().report(), "");
+    EXPECT_EQ(container->segments().size(), 1u);
+}
+
+TEST_F(RefusalTest, AStalledScrubIsReportedAndPassesASingleFailingObject) {
+    tiering.scrub_every = 24h;
+    start();
+    produce_windows({"a", "b", "c"});
+    restart();
+    for (const TieredExtent& extent : extents()) refuse(extent, ErrorCode::kUnavailable);
+    world.run_for(30h);
+    EXPECT_NE(scrubber().stall().find("has not advanced"), std::string::npos);
+    EXPECT_EQ(scrubber().refusals(), "");
+    storage.allow_reads();
+    world.run_for(2h);
+    EXPECT_EQ(scrubber().stall(), "");
+
+    refuse(extents()[0], ErrorCode::kUnavailable);
+    flip(extents()[1]);
+    world.run_for(60h);
+    EXPECT_TRUE(names(scrubber().refusals(), extents()[0]));
+    EXPECT_TRUE(names(scrubber().report(), extents()[1]));
+}
+
+TEST(DamageLimitsTest, RefusedObjectsAreBoundedAndLeaveRoomForSuspects) {
+    container::Damage damage;
+    for (std::uint64_t number = 1; number <= 1000; ++number) damage.add_refused({OwnerEpoch{1}, number}, "archived");
+    damage.suspect({OwnerEpoch{2}, 1});
+    EXPECT_EQ(damage.refused().size(), container::Damage::kRefusedMax);
+    EXPECT_EQ(damage.suspects().size(), 1u);
+}
+
 TEST_F(DamageTest, TheScrubKeepsItsRate) {
     tiering.scrub_every = 1s;
     tiering.scrub_bytes_per_second = 100'000;

@@ -14,6 +14,7 @@
 #include "segmentstore/groups/group_log.h"
 #include "segmentstore/inspect/object_check.h"
 #include "segmentstore/state/time_marks.h"
+#include "segmentstore/storage/refusal.h"
 #include "segmentstore/tables/changelog_names.h"
 #include "segmentstore/tiering/history.h"
 #include "server/migrate/intact_run.h"
@@ -219,7 +220,7 @@ Task<Result<std::optional<container::Snapshot>>> read_newest_snapshot(storage::O
         const bool has_copy = snapshot && copies_of(*snapshot).contains(id_of(name));
         if (!has_copy && !error.is(ErrorCode::kCorrupt)) co_return error;
         note_finding(name.container, error.detail() + (has_copy ? kCopyIsIntact : ""), into);
-        (has_copy ? into.has_bad_snapshot : into.is_damaged) = true;
+        if (!storage::is_refusal(error)) (has_copy ? into.has_bad_snapshot : into.is_damaged) = true;
     }
     co_return snapshot;
 }
@@ -234,7 +235,7 @@ Task<Result<void>> check_other_copy(storage::ObjectStorage& storage, const conta
         if (checked || checked.error().is(ErrorCode::kNotFound)) continue;
         if (is_transient(checked.error())) co_return checked.error();
         note_finding(name.container, checked.error().detail() + kCopyIsIntact, into);
-        into.has_bad_snapshot = true;
+        if (!storage::is_refusal(checked.error())) into.has_bad_snapshot = true;
     }
     co_return ok();
 }

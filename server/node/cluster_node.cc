@@ -287,6 +287,7 @@ std::vector<cluster::Trouble> ClusterNode::store_troubles() const {
                      {"addresses", view_.strangers().trouble()},
                      {"bookie", bookie_->trouble()},
                      {"long-term storage", storage},
+                     {"unreadable objects", store_->store().refusals()},
                      {"copies", cannot_heal ? "missing copies return only when long-term storage works again" : ""}});
     return troubles;
 }
@@ -374,6 +375,7 @@ void ClusterNode::report(telemetry::Health& health) const {
     // The registration leaves this out, because the cluster can still lose a node.
     health.degraded("compaction in long-term storage", store_->store().compaction_trouble());
     health.warning("unknown objects", store_->store().unknown_objects());
+    health.warning("scrub", store_->store().scrub_stall());
     for (cluster::Trouble& trouble : store_troubles()) {
         // The status has a count for this, so the registration leaves it out.
         if (trouble.part == "copies" && trouble.sentence.empty()) {

@@ -10,6 +10,7 @@
 #include "common/base/text.h"
 #include "common/base/transient.h"
 #include "segmentstore/storage/object_name.h"
+#include "segmentstore/storage/refusal.h"
 
 namespace millrace::server {
 
@@ -22,6 +23,19 @@ namespace {
 bool is_refused(const Result<Status>& status) {
     return !status &&
            (status.error().is(ErrorCode::kPermissionDenied) || status.error().is(ErrorCode::kUnauthenticated));
+}
+
+// Moves the sentences about refused objects out of the nodes' results, which keep those about damage.
+Obstacles take_refusals(Obstacles& results) {
+    Obstacles refusals;
+    for (std::string& result : results) {
+        const std::size_t begin = result.find(storage::kRefusesToRead);
+        if (begin == std::string::npos) continue;
+        refusals.push_back(result.substr(begin));
+        result.resize(std::min(begin, result.rfind("; ", begin)));
+    }
+    std::erase(results, "");
+    return refusals;
 }
 
 }  // namespace
@@ -112,8 +126,11 @@ Task<Result<Status>> ClusterOperator::run_chore(cluster::ChoreTally& tally, Dead
 Task<Result<Status>> ClusterOperator::flush(Deadline deadline) {
     cluster::ChoreTally flushed{cluster::Chore::kFlush};
     MR_CO_TRY(const Status status, co_await run_chore(flushed, deadline));
-    const Obstacles losses = flushed.left_behind(status);
-    if (losses.empty()) co_return status;
+    Obstacles losses = flushed.left_behind(status);
+    const Obstacles unreadable = take_refusals(losses);
+    if (losses.empty() && unreadable.empty()) co_return status;
+    if (losses.empty())
+        co_return Error{ErrorCode::kFailedPrecondition, "the flush is not confirmed: " + join(unreadable, "; ")};
     co_return Error{ErrorCode::kCorrupt,
                     "the flush is incomplete: " + join(losses, "; ") +
                         ". Restore the objects from a backup, or run 'millrace storage accept-loss'"};
@@ -195,7 +212,9 @@ std::string ClusterOperator::Losses::code() const { return hex_digits(crc32c(as_
 Task<Result<ClusterOperator::Losses>> ClusterOperator::find_losses(bool reads_all, Deadline deadline) {
     cluster::ChoreTally list{reads_all ? cluster::Chore::kVerify : cluster::Chore::kListLosses};
     MR_CO_TRY(const Status status, co_await run_chore(list, deadline));
-    co_return Losses{{list.losses().begin(), list.losses().end()}, list.left_behind(status)};
+    Losses found{{list.losses().begin(), list.losses().end()}, list.left_behind(status), {}};
+    found.unreadable = take_refusals(found.others);
+    co_return found;
 }
 
 Task<Result<ClusterOperator::Losses>> ClusterOperator::accept_losses(std::string code, Deadline deadline) {
@@ -211,12 +230,17 @@ Task<Result<ClusterOperator::Losses>> ClusterOperator::accept_losses(std::string
     // This list waits until the damaged objects are replaced, and the next one until a snapshot says so.
     MR_CO_TRY_VOID(co_await find_losses(false, deadline));
     MR_CO_TRY(Losses left, co_await find_losses(false, deadline));
+    // A list omits the losses in a refused object, so they would seem to be accepted.
+    if (!left.unreadable.empty() && left.unreadable != confirmed.unreadable) {
+        co_return Error{ErrorCode::kFailedPrecondition,
+                        "some losses may not be accepted, because " + join(left.unreadable, "; ")};
+    }
     std::erase_if(confirmed.ranges,
                   [&left](const std::string& one) { return std::ranges::binary_search(left.ranges, one); });
     if (!left.ranges.empty())
         left.others.emplace_back(
             "further events are lost, or a container has moved. Run 'millrace storage accept-loss' again");
-    co_return Losses{std::move(confirmed.ranges), std::move(left.others)};
+    co_return Losses{std::move(confirmed.ranges), std::move(left.others), std::move(left.unreadable)};
 }
 
 }  // namespace millrace::server

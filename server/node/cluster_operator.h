@@ -60,6 +60,7 @@ public:
     struct Losses {
         std::vector<std::string> ranges;  // sorted
         cluster::Obstacles others;        // the damage that remains after an acceptance
+        cluster::Obstacles unreadable;    // objects that the storage refuses to read, which are neither
         std::string code() const;         // a digest of the ranges, with which an operator accepts them
     };
     // Flushes, and mends what it can. Without `reads_all`, it finds only missing objects and known damage.

@@ -249,6 +249,8 @@ void StandaloneServer::update_health() {
     health_.degraded("long-term storage", store_->storage_trouble());
     health_.degraded("compaction in long-term storage", store_->compaction_trouble());
     health_.degraded("damage", store_->halted());
+    health_.degraded("unreadable objects", store_->refusals());
+    health_.warning("scrub", store_->scrub_stall());
     health_.warning("unknown objects", store_->unknown_objects());
 }
 

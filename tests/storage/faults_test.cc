@@ -107,6 +107,19 @@ TEST_F(S3Faults, AServerMayIgnoreConditionsAndRanges) {
     EXPECT_TRUE(run(storage_->read(name_of(1), 10, 20)).value() == small_.slice(10, 20));
 }
 
+TEST_F(S3Faults, NoRefusalLooksLikeDamage) {
+    ASSERT_OK(run(store(name_of(1), small_)));
+    for (const auto& [status, code] : {std::pair{403, "InvalidObjectState"}, std::pair{400, "KMS.DisabledException"},
+                                       std::pair{400, "KMS.NotFoundException"}, std::pair{400, "InvalidRequest"}}) {
+        reply("GET range=", status, error_body(code), kOnce);
+        const Result<Bytes> refused = run(storage_->read(name_of(1), 0, 4));
+        EXPECT_CODE(kPermissionDenied, refused);
+        EXPECT_THAT(outcome(refused), HasSubstr(code));
+    }
+    reply("GET range=", 400, error_body("KMS.ThrottlingException"), kOnce);
+    EXPECT_TRUE(holds(name_of(1), small_));
+}
+
 TEST_F(S3Faults, AnotherRangeIsRefused) {
     reply("range=", 206, "abc", {{"header", "content-range: bytes 0-2/1000"}});
     EXPECT_THAT(outcome(run(storage_->read(name_of(1), 10, 3))), HasSubstr("the requested range"));

@@ -41,6 +41,9 @@ public:
     }
     // The next `objects` objects are stored but report a failure.
     void deny(int objects) { deny_ = objects; }
+    // Reads of the object fail with this code, until allow_reads().
+    void fail_reads(ObjectName name, ErrorCode code) { failing_[name] = code; }
+    void allow_reads() { failing_.clear(); }
     // Stores an object that another owner has written.
     void put(ObjectName name, Bytes bytes) { objects_[name] = std::move(bytes); }
     // While set, creating an object fails.
@@ -66,6 +69,7 @@ public:
         if (read_delay_) co_await read_delay_(length);
         while (reads_held_) co_await changed_.wait();
         --reads_under_way_;
+        if (failing_.contains(name)) co_return Error{failing_.at(name), "the fake storage has its reasons"};
         const auto found = objects_.find(name);
         if (found == objects_.end()) co_return Error{ErrorCode::kNotFound, name.to_string()};
         const std::uint64_t begin = std::min<std::uint64_t>(offset, found->second.size());
@@ -125,6 +129,7 @@ private:
     };
 
     std::map<ObjectName, Bytes> objects_;
+    std::map<ObjectName, ErrorCode> failing_;
     bool held_ = false;
     std::size_t waiting_ = 0;
     bool reads_held_ = false;

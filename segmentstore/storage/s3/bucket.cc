@@ -30,7 +30,7 @@ Result<void> gone_or_error(Result<web::HttpReply> reply) {
 }  // namespace
 
 Error Bucket::odd_reply(const std::string& name, const std::string& what) const {
-    return {ErrorCode::kIo, client_->describe(name) + ": the S3 server's reply " + what};
+    return {ErrorCode::kUnavailable, client_->describe(name) + ": the S3 server's reply " + what};
 }
 
 Result<Bytes> Bucket::get(const std::string& name, std::size_t bytes_max) {
@@ -70,7 +70,7 @@ Result<Bytes> Bucket::get_range(const std::string& name, std::uint64_t offset, s
 
 Result<web::HttpReply> Bucket::head(const std::string& name) {
     Result<web::HttpReply> reply = client_->send({.method = "HEAD", .name = name});
-    if (reply || !(reply.error().is(ErrorCode::kPermissionDenied) || reply.error().is(ErrorCode::kIo))) return reply;
+    if (reply || !reply.error().is(ErrorCode::kPermissionDenied)) return reply;
     // A reply to HEAD has no body that names the cause. A GET has, and it renews credentials that have expired.
     MR_TRY_VOID(get_range(name, 0, 1));
     return client_->send({.method = "HEAD", .name = name});

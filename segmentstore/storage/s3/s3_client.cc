@@ -201,6 +201,12 @@ Error Client::explain(const Request& request, const web::HttpReply& reply, const
         return because(ErrorCode::kPermissionDenied,
                        "the object is archived. Restore it, and remove the lifecycle rule that has archived it");
     }
+    // S3 passes the errors of KMS on, most of them with status 400.
+    if (code.starts_with("KMS.") && status < 500) {
+        return code == "KMS.ThrottlingException"
+                   ? because(ErrorCode::kUnavailable, "KMS is busy")
+                   : because(ErrorCode::kPermissionDenied, "the KMS key is unusable. Enable it, or permit its use");
+    }
     if (status == 401 || status == 403) {
         return because(ErrorCode::kPermissionDenied,
                        "the credentials from " + credentials.source + " lack the permission for this request");
@@ -213,9 +219,10 @@ Error Client::explain(const Request& request, const web::HttpReply& reply, const
     }
     if (reply.succeeded())
         return because(ErrorCode::kUnavailable, "the reply is incomplete, or is not from an S3 server");
-    return because(ErrorCode::kIo, is_error || request.method == "HEAD"
-                                       ? "the server refuses the request"
-                                       : "the reply is not from an S3 server. Check the endpoint");
+    // Not kIo, which would stand for a bad sector, and so for damage.
+    return because(ErrorCode::kPermissionDenied, is_error || request.method == "HEAD"
+                                                     ? "the server refuses the request"
+                                                     : "the reply is not from an S3 server. Check the endpoint");
 }
 
 }  // namespace millrace::storage::s3

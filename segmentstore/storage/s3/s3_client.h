@@ -38,7 +38,7 @@ public:
     // A request may take effect more than once. Errors that are answers: kNotFound (no such key or upload),
     // kAlreadyExists (If-None-Match failed), kTruncated (the range begins after the end), kUnsupported (the server
     // lacks a feature). Others: kUnavailable, kUnauthenticated, kPermissionDenied, kFailedPrecondition (a wrong bucket,
-    // region or clock), kNoSpace, kTooLarge, kIo, kClosed.
+    // region or clock), kNoSpace, kTooLarge, kClosed. kPermissionDenied stands for every other refusal.
     Result<web::HttpReply> send(const Request& request);
 
     const Place& place() const { return place_; }

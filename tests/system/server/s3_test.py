@@ -121,6 +121,37 @@ class StandaloneTest(OneServer):
         self.done(run("admin", "verify", server.directory, "--storage", self.place))
         self.assertNotIn(KEYS["AWS_SECRET_ACCESS_KEY"], server.log_tail())
 
+    def test_a_refused_object_is_no_damage_and_stops_no_scrub(self):
+        server = self.start("--scrub-period-seconds", "2", containers="1")
+        file = self.make_stream(server, 1)
+
+        def command(*words):
+            return run(*words, controller=server.controller)
+
+        self.done(command("write", "s/t", file, "--key", "k"))
+        self.done(command("storage", "flush"))
+        self.assertEqual(server.terminate(), 0)
+        admin = (server.directory, "--storage", self.place)
+        listed = self.done(run("admin", "objects", *admin)).out.decode()
+        (name,) = re.findall(r"(?m)^(\S+) +data +1,?\d{3},?\d{3} ", listed)
+        server.start()
+        for status, code in ((403, "InvalidObjectState"), (400, "KMS.DisabledException")):
+            self.proxy.add_fault("reply", f"GET {name}", status=status, body=f"<Error><Code>{code}</Code></Error>")
+            wait_for(lambda: name in troubles(server), "/health to name the object")
+            self.assertRegex(troubles(server), f"^unreadable objects: .*{code}")
+            for words in (("storage", "verify"), ("storage", "accept-loss"), ("storage", "flush"), ("read", "s/t")):
+                refused = command(*words)
+                self.refused(refused, 1, name, code)
+                self.assertNotRegex(refused.err, "truncate|accept-loss --confirm|backup|lost|corrupt")
+            report = json.loads(run("admin", "verify", *admin, "--output", "json").out)
+            self.assertEqual(report["damage"], [])
+            self.assertIn(code, report["unchecked"][0])
+            self.refused(run("admin", "recover", "--storage", self.place, "--dry-run", "--verify"), 1, code)
+            self.proxy.clear()
+            self.done(command("storage", "flush"))
+            wait_for(lambda: not troubles(server), "/health to recover")
+        self.check_stream(server)
+
     def test_appends_and_a_shutdown_do_not_wait_for_a_server_that_hangs(self):
         server = self.start(*SMALL_WINDOWS)
         file = self.make_stream(server, 1)
