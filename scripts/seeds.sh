@@ -55,8 +55,8 @@ declare -A known=([log]=segmentstore/log/millrace_log_sim_test
     [topics]=segmentstore/topics/millrace_topics_test
     [elastic]=segmentstore/topics/millrace_elastic_topics_test
     [mixed]=server/kafka/millrace_mixed_features_test
-    [windows]=common/kafka/groups/millrace_kafka_window_test
-    [queues]=server/kafka/millrace_kafka_queues_test
+    [windows]=segmentstore/groups/millrace_kafka_window_test
+    [queues]=server/queues/millrace_kafka_queues_test
     [transactions]=tests/endtoend/sim/millrace_sim_transactions_test
     [history]=controller/millrace_controller_workflow_test
     [timelines]=tests/endtoend/sim/millrace_sim_timelines_test

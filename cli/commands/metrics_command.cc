@@ -32,7 +32,7 @@
 #include "segmentstore/store/server_metrics.h"
 #include "segmentstore/tables/table_metrics.h"
 #include "segmentstore/tiering/untiered_age.h"
-#include "server/kafka/broker.h"
+#include "server/broker/broker.h"
 #include "server/node/node_metrics.h"
 #include "server/process/engine_metrics.h"
 #include "server/process/operator_metrics.h"
@@ -76,7 +76,7 @@ std::vector<telemetry::MetricAbout> every_metric() {
     guard.refusals.count(ErrorCode::kInternal);
     auth::Authenticator::describe_metrics();
     tls::describe_metrics();
-    kafka::port::describe_metrics();
+    kafka::Broker::describe_metrics();
     loops::describe_metrics();
     mirror::Loop::describe_metrics();
     log_line::describe_metrics();

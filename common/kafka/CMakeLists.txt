@@ -7,4 +7,3 @@ millrace_library(kafka_batch NO_PCH
   LIBRARIES ZLIB::ZLIB ${MILLRACE_LZ4} ${MILLRACE_SNAPPY} ${MILLRACE_ZSTD})
 millrace_test(kafka_batch NO_PCH SOURCES batch_test.cc compression_test.cc USES kafka_batch)
 add_subdirectory(messages)
-add_subdirectory(groups)

@@ -1,9 +1,18 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# groups: the coordinator of a container's Kafka groups and transactional ids, which keeps them in an internal segment.
+# groups: Kafka's groups, queues and transactional ids as pure state machines, and the coordinator that keeps those of
+# a container in an internal segment.
 set(MILLRACE_OPTIMIZE size)
-millrace_library(coordinator
-  SOURCES budget.cc coordinator.cc coordinator_ids.cc coordinator_queues.cc group_log.cc
-  USES base container kafka_groups model runtime state telemetry)
-millrace_test(coordinator SOURCES coordinator_test.cc USES coordinator sim LABELS sim
+millrace_library(kafka_groups
+  SOURCES assignors.cc budget.cc change.cc coordinator.cc coordinator_ids.cc coordinator_queues.cc group.cc
+    group_log.cc group_protocols.cc group_settings.cc group_transactions.cc membership.cc queue.cc queue_change.cc
+    roster.cc roster_classic.cc transactional_id.cc window.cc window_locks.cc
+  USES base container kafka kafka_batch model runtime state telemetry)
+millrace_test(kafka_groups
+  SOURCES group_sim_test.cc group_test.cc roster_sim_test.cc roster_test.cc
+    transaction_sim_test.cc transaction_test.cc
+  USES kafka_groups sim LABELS sim
+  SECOND KafkaTransactionMutants.* KafkaTransactionSteps.*)
+millrace_test(kafka_window SOURCES window_sim_test.cc USES kafka_groups sim LABELS sim)
+millrace_test(coordinator SOURCES coordinator_test.cc USES kafka_groups sim LABELS sim
   SECOND CoordinatorTest.KeepsEveryCommit* CoordinatorTest.OneScope*)

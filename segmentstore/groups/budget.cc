@@ -3,7 +3,7 @@
 
 #include <algorithm>
 
-#include "common/kafka/groups/group.h"
+#include "segmentstore/groups/group.h"
 
 namespace millrace::kafka::groups {
 

@@ -17,12 +17,12 @@
 #include <vector>
 
 #include "common/base/unique_function.h"
-#include "common/kafka/groups/group.h"
-#include "common/kafka/groups/queue.h"
-#include "common/kafka/groups/transactional_id.h"
 #include "common/runtime/runtime.h"
 #include "segmentstore/groups/budget.h"
+#include "segmentstore/groups/group.h"
 #include "segmentstore/groups/group_log.h"
+#include "segmentstore/groups/queue.h"
+#include "segmentstore/groups/transactional_id.h"
 
 namespace millrace::kafka::groups {
 

@@ -9,8 +9,8 @@
 #include <functional>
 #include <memory>
 
-#include "common/kafka/groups/change.h"
 #include "segmentstore/container/container.h"
+#include "segmentstore/groups/change.h"
 
 namespace millrace::kafka::groups {
 

@@ -4,5 +4,5 @@
 set(MILLRACE_OPTIMIZE size)
 millrace_library(inspect
   SOURCES object_check.cc store_view.cc verify.cc
-  USES store container coordinator kafka_groups tiering storage log telemetry runtime model base)
+  USES store container kafka_groups tiering storage log telemetry runtime model base)
 millrace_test(inspect SOURCES verify_test.cc USES inspect sim)

@@ -9,7 +9,7 @@
 
 #include "common/auth/crypto.h"
 #include "common/telemetry/audit.h"
-#include "server/kafka/coordinators.h"
+#include "server/kafka/group_requests.h"
 #include "server/kafka/handlers.h"
 
 namespace millrace::kafka::port {

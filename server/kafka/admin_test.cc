@@ -90,7 +90,9 @@ TEST_P(KafkaAdmin, CreatesATopicOnFirstUseOnlyIfAsked) {
 
     stop();
     options_.creates_topics = false;
-    options_.cluster = [] { return port::ClusterMap{"test", 7, {{7, {"server", 9092}}}, std::vector(kContainers, 8)}; };
+    options_.cluster = [] {
+        return topic_service::ClusterMap{"test", 7, {{7, {"server", 9092}}}, std::vector(kContainers, 8)};
+    };
     start();
     EXPECT_EQ(look_up(connect(), "c", true).error_code, Code::kUnknownTopicOrPartition);
     EXPECT_EQ(look_up(connect(), "a_b").partitions.at(0).error_code, Code::kLeaderNotAvailable);
@@ -99,7 +101,7 @@ TEST_P(KafkaAdmin, CreatesATopicOnFirstUseOnlyIfAsked) {
 TEST_P(KafkaAdmin, NamesNoLeaderOnceToAClientThatStaysAtTheFormerOne) {
     const auto leader = std::make_shared<std::int32_t>(7);
     options_.cluster = [leader] {
-        return port::ClusterMap{
+        return topic_service::ClusterMap{
             "test", 7, {{7, {"server", 9092}}, {8, {"other", 9092}}}, std::vector(kContainers, *leader)};
     };
     start();
@@ -232,7 +234,7 @@ TEST_P(KafkaAdmin, DeletesRecordsUpToAnOffsetInsideABatch) {
 
 TEST_P(KafkaAdmin, ShowsTheFactorThatAToolHasSetAndTheNodesThatAreUp) {
     using Ids = std::vector<std::int32_t>;
-    const auto cluster = std::make_shared<port::ClusterMap>(port::ClusterMap{
+    const auto cluster = std::make_shared<topic_service::ClusterMap>(topic_service::ClusterMap{
         "test", 7, {{7, {"server", 9092}}, {5, {"b", 9092}}, {9, {"c", 9092}}}, Ids(kContainers, 7), {}, 3});
     options_.cluster = [cluster] { return *cluster; };
     start();

@@ -8,7 +8,7 @@
 #include "proto/records/kafka_groups.pb.h"
 #include "proto/records/topic_calls.pb.h"
 #include "server/kafka/testing/rig/port_fixture.h"
-#include "server/kafka/topic_cache.h"
+#include "server/topics/topic_cache.h"
 
 namespace millrace::kafka::testing {
 namespace {
@@ -377,14 +377,14 @@ TEST_F(KafkaCrowd, ListsReserveTheirEncodedSizeAndOutwaitASlowReader) {
 TEST(KafkaTopicCache, AnswersAsSoonAsTheControllerHasStarted) {
     sim::World world{1};
     bool has_started = false;
-    port::Options options;
+    topic_service::Options options;
     options.controller = [&](rpc::Request) -> Task<Result<std::string>> {
         if (!has_started) co_return Error{ErrorCode::kUnavailable, "the controller is starting"};
         co_return std::string{};
     };
     const Runtime runtime = world.add_node("server").runtime();
-    port::Control control{runtime, options};
-    port::TopicCache cache{runtime, control};
+    topic_service::Control control{runtime, options};
+    topic_service::TopicCache cache{runtime, control};
     for (const bool state : {false, true}) {
         has_started = state;
         world.run([&] { return cache.refresh(); });
@@ -397,20 +397,20 @@ TEST(KafkaTopicCache, AnswersAsSoonAsTheControllerHasStarted) {
 TEST(KafkaTopicCache, TheFirstListWaitsForASlowControllerButNotForEver) {
     sim::World world{1};
     const Runtime runtime = world.add_node("server").runtime();
-    std::chrono::seconds delay = 10 * port::TopicCache::kPageLimit;
-    port::Options options;
+    std::chrono::seconds delay = 10 * topic_service::TopicCache::kPageLimit;
+    topic_service::Options options;
     options.controller = [&](rpc::Request) -> Task<Result<std::string>> {
         co_await sleep_for(runtime.clock, delay);
         records::Topics page;
         page.add_topics()->set_name("t");
         co_return page.SerializeAsString();
     };
-    port::Control control{runtime, options};
-    port::TopicCache cache{runtime, control};
+    topic_service::Control control{runtime, options};
+    topic_service::TopicCache cache{runtime, control};
     const auto list = [&] { return cache.list("kafka"); };
     const auto hung = world.run(list, 10min);
     EXPECT_TRUE(!hung && hung.error().is(ErrorCode::kTimedOut));
-    delay = 4 * port::TopicCache::kPageLimit;
+    delay = 4 * topic_service::TopicCache::kPageLimit;
     const auto slow = world.run(list, 10min);
     EXPECT_TRUE(slow && (*slow)->size() == 1);
     world.run([&] { return cache.close(); });

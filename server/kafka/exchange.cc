@@ -153,8 +153,8 @@ void Exchange::note_debt(const segmentstore::Permit& permit, limits::Cost cost) 
 }
 
 Task<bool> Exchange::admit(std::size_t frame_bytes) {
-    return header_.call == Call::kFetch ? take(shared().fetch_memory, frame_bytes * kMemoryPerFetchByte)
-                                        : take(shared().request_memory, frame_bytes * kMemoryPerRequestByte);
+    return header_.call == Call::kFetch ? take(port().fetch_memory, frame_bytes * kMemoryPerFetchByte)
+                                        : take(port().request_memory, frame_bytes * kMemoryPerRequestByte);
 }
 
 Task<bool> Exchange::reserve(std::size_t bytes) {
@@ -162,15 +162,15 @@ Task<bool> Exchange::reserve(std::size_t bytes) {
     if (bytes > std::max(kLoneRequestBytes, shared().options.memory_bytes / 4))
         co_return refuse_memory("the request needs " + std::to_string(bytes >> 20) +
                                 " MiB; name less in one request, or raise kafka-memory-bytes");
-    co_return co_await take(header_.call == Call::kProduce ? shared().produce_memory
-                            : header_.call == Call::kFetch ? shared().fetch_memory
-                                                           : shared().reply_memory,
+    co_return co_await take(header_.call == Call::kProduce ? port().produce_memory
+                            : header_.call == Call::kFetch ? port().fetch_memory
+                                                           : port().reply_memory,
                             bytes);
 }
 
 Task<bool> Exchange::reserve_for_list(std::size_t bytes) {
     // One list that waits for a container must not hold up all other replies.
-    return take(shared().reply_memory, std::min(bytes, shared().reply_memory.bytes_max() / 2));
+    return take(port().reply_memory, std::min(bytes, port().reply_memory.bytes_max() / 2));
 }
 
 Task<bool> Exchange::take(MemoryBudget& budget, std::size_t bytes) {
@@ -193,7 +193,7 @@ Task<bool> Exchange::take(MemoryBudget& budget, std::size_t bytes) {
 }
 
 Task<void> Exchange::give_way() {
-    const Permits::Permit turn = co_await loop().large_turns.take();
+    const Permits::Permit turn = co_await port_loop().large_turns.take();
     co_await yield();
 }
 

@@ -2,7 +2,7 @@
 //
 // One request and its reply, as its handler sees them. A handler may take as long as it needs: the connection's next
 // request waits, as it does in Kafka, while the session watches for the end of the connection.
-// Thread rule: the session's loop. The work of a visit may read caller(), header() and shared().
+// Thread rule: the session's loop. The work of a visit may read caller(), header(), port() and shared().
 #pragma once
 
 #include <chrono>
@@ -20,7 +20,6 @@
 #include "server/kafka/login.h"
 #include "server/kafka/misdirections.h"
 #include "server/kafka/refused_batches.h"
-#include "server/kafka/visit.h"
 
 namespace millrace::kafka::port {
 
@@ -37,6 +36,7 @@ class Exchange {
 public:
     // The parts of the session. They outlive its exchanges.
     struct Home {
+        PortState& port;
         Loop& loop;
         Login& login;
         segmentstore::ConnectionLimits& limits;
@@ -50,8 +50,6 @@ public:
         const std::string& listener;  // empty: the first
         std::deque<Bytes>& unread;    // the received frames that have not begun
     };
-    // reserve() takes nothing up to this size. The limit on connections bounds the sum of small requests.
-    static constexpr std::size_t kFreeBytes = 128 * 1024;
     using Work = std::function<Task<void>(Visit&)>;
 
     Exchange(Home home, RequestHeader header, std::shared_ptr<const Caller> caller)
@@ -72,6 +70,8 @@ public:
     MonotonicTime sent_at() const { return sent_at_; }
     // Whether the client is known to have sent another request without waiting for this reply.
     bool is_followed() const { return is_followed_; }
+    PortState& port() const { return home_.port; }
+    PortLoop& port_loop() const { return home_.port.on(home_.loop); }
     Loop& loop() const { return home_.loop; }
     Shared& shared() const { return home_.loop.shared; }
     Clock& clock() const { return home_.loop.runtime.clock; }

@@ -81,11 +81,11 @@ private:
         bool lags = false;     // some partition has records, so nothing watches it
         bool is_quiet = true;  // the result stands until a waiter is woken
         std::forward_list<Waker> wakers{};
-        std::forward_list<WatchedPartitions::Waiter> waiters{};
-        WatchedPartitions::Waiter* watcher = nullptr;  // of the current partition
-        std::uint64_t bit = 0;                         // likewise
+        std::forward_list<Waiter> waiters{};
+        Waiter* watcher = nullptr;  // of the current partition
+        std::uint64_t bit = 0;      // likewise
 
-        WatchedPartitions::Waiter& wait_in(WatchedPartitions::Waiters& list) {
+        Waiter& wait_in(Waiters& list) {
             if (list.empty() || list.back().visit != &visit) {
                 list.push_back(waiters.emplace_front());
                 list.back().visit = &visit;
@@ -97,7 +97,7 @@ private:
         }
         bool still_stands() const {
             const auto serves = [this](const ContainerHandle& one) { return !one || visit.find(one->id()) == one; };
-            return is_quiet && std::ranges::all_of(waiters, &WatchedPartitions::Waiter::is_linked) &&
+            return is_quiet && std::ranges::all_of(waiters, &Waiter::is_linked) &&
                    std::ranges::all_of(containers, serves);
         }
     };
@@ -283,8 +283,10 @@ Task<void> Fetching::read_and_wait(Visit& visit, std::span<const std::size_t> pl
 bool Fetching::watch_if_quiet(std::size_t place, Pass& pass) {
     Place& one = places_[place];
     const FetchSession::Wanted& wanted = session_.partitions[place];
-    WatchedPartitions::Tail* const tail = pass.visit.loop().watched.tail_of(
-        *pass.containers[one.partition->container.number()], topic_of(place), static_cast<std::size_t>(wanted.index));
+    WatchedPartitions::Tail* const tail = exchange_.port()
+                                              .on(pass.visit.loop())
+                                              .watched.tail_of(*pass.containers[one.partition->container.number()],
+                                                               topic_of(place), static_cast<std::size_t>(wanted.index));
     pass.watcher = tail == nullptr ? nullptr : &pass.wait_in(tail->waiters);
     if (tail == nullptr) return false;
     pass.bit = tail->bit;
@@ -304,7 +306,7 @@ Task<void> Fetching::read(std::size_t place, Pass& pass) {
                                  request_.isolation_level == Isolation::kReadCommitted};
     const WatchedPartitions::ReadKey key{one.partition, request.offset, std::min(asked_bytes(place), share_),
                                          request.committed};
-    std::shared_ptr<WatchedPartitions::Read> read = loop.watched.find_read(key);
+    std::shared_ptr<WatchedPartitions::Read> read = exchange_.port().on(loop).watched.find_read(key);
     const bool was_dropped = read && read->is_dropped;
     if (read && read->fetched) {
         const topics::Fetched& old = *read->fetched;
@@ -314,14 +316,15 @@ Task<void> Fetching::read(std::size_t place, Pass& pass) {
             (old.start_offset != topics::PartitionView{*container, one.partition->name}.start.number() ||
              (old.bytes == 0 && !read->is_whole && pass.reads == 0));
         if (was_dropped || is_useless || read->container.lock() != container) {
-            loop.watched.forget_read(key);
+            exchange_.port().on(loop).watched.forget_read(key);
             read = nullptr;
         }
     }
     const bool may_start = pass.reads < reads_max_ && (request.bytes_max > 0 || request.first_whole);
     if (!read && is_in_prelude(place)) {
         if (may_start)
-            read = loop.watched.start_read(key, container, topic_of(place), pass.reads == 0, &shared_.preludes);
+            read = exchange_.port().on(loop).watched.start_read(key, container, topic_of(place), pass.reads == 0,
+                                                                &shared_.preludes);
     } else if (!read) {
         request.waker = &pass.wakers.emplace_front(pass.visit);
         Part part{loop.partitions.fetch_now(*container, one.partition->name, request), {}};
@@ -341,7 +344,7 @@ Task<void> Fetching::read(std::size_t place, Pass& pass) {
         if (part.fetched.status != topics::Status::kNotCached)
             co_return co_await take_cached(place, request, std::move(part), pass);
         if (!part.fetched.is_loading && may_start)
-            read = loop.watched.start_read(key, container, topic_of(place), pass.reads == 0);
+            read = exchange_.port().on(loop).watched.start_read(key, container, topic_of(place), pass.reads == 0);
     }
     pass.unwatch();
     // A consumer that polls too rarely to collect a read would otherwise never get this partition.
@@ -375,7 +378,7 @@ Task<void> Fetching::take_cached(std::size_t place, topics::FetchRequest request
 
 void Fetching::take_read(std::size_t place, const WatchedPartitions::ReadKey& key, WatchedPartitions::Read& read,
                          Pass& pass) {
-    WatchedPartitions& watched = pass.visit.loop().watched;
+    WatchedPartitions& watched = exchange_.port().on(pass.visit.loop()).watched;
     const topics::Fetched& fetched = *read.fetched;
     const bool fits = fetched.bytes == 0 ? read.is_whole || fetched.status != topics::Status::kOk
                                          : pass.bytes == 0 || pass.bytes + fetched.bytes <= share_;
@@ -507,7 +510,7 @@ FetchResponse Fetching::reply() {
     // Without a session, the client gives each partition its turn.
     if (session_.id != 0 && !response.responses.empty()) session_.rotate();
     found_bytes_ = bytes;
-    shared_.metrics.fetched_bytes.add(bytes);
+    exchange_.port().metrics.fetched_bytes.add(bytes);
     return response;
 }
 
@@ -529,7 +532,7 @@ Task<FetchResponse> serve(Exchange& exchange, FetchRequest request) {
     FetchSession* session = request.session_epoch == -1 ? &single : &kept;
     session->update(request);
     session->epoch = session->epoch % INT32_MAX + 1;
-    if (session == &kept && !kept.fit_into(exchange.shared().session_memory)) {
+    if (session == &kept && !kept.fit_into(exchange.port().session_memory)) {
         // With the id 0, the client names all its partitions again.
         single = std::exchange(kept, {});
         single.id = 0;

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "common/runtime/crossing.h"
-#include "server/kafka/group_admin.h"
+#include "server/kafka/group_requests.h"
 #include "server/kafka/handlers.h"
 
 namespace millrace::kafka::port {
@@ -18,22 +18,6 @@ Failure settings_failure(const Error& error) {
 }
 
 }  // namespace
-
-Task<Result<records::KafkaGroup>> administer(Exchange& exchange, records::KafkaGroupsRequest::Action action,
-                                             std::string id, groups::GroupSettings settings, bool only_checks) {
-    Shared& shared = exchange.shared();
-    if (id.empty() || id.size() > groups::kGroupIdBytesMax)
-        co_return Error{ErrorCode::kBadRequest, "a group's id has between 1 and 1,024 bytes"};
-    records::KafkaGroupsRequest request;
-    request.set_action(action);
-    request.set_scope(exchange.caller().scope);
-    request.set_group(std::move(id));
-    request.mutable_settings()->insert(settings.begin(), settings.end());
-    request.set_only_checks(only_checks);
-    const auto call = [&] { return shared.admin->serve_group(exchange.caller(), request); };
-    MR_CO_TRY(const records::KafkaGroups reply, co_await on(shared.main.executor, call));
-    co_return reply.groups().empty() ? records::KafkaGroup{} : reply.groups(0);
-}
 
 Task<Failure> describe_group_settings(Exchange& exchange, std::string id, bool with_synonyms,
                                       std::vector<DescribeConfigsResponse::Config>& all) {

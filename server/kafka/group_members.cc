@@ -8,11 +8,8 @@
 
 #include "common/base/text.h"
 #include "common/runtime/at_once.h"
-#include "proto/controller/controller.pb.h"
-#include "proto/controller/methods.h"
-#include "server/kafka/coordinators.h"
+#include "server/kafka/group_requests.h"
 #include "server/kafka/handlers.h"
-#include "server/kafka/surveys.h"
 
 namespace millrace::kafka::port {
 namespace {
@@ -70,17 +67,6 @@ std::int32_t group_operations(const Exchange& exchange, const std::string& id) {
     const Caller& caller = exchange.caller();
     const bool may_use = caller.may(exchange.shared().options.to_use_groups, group_resource(caller.scope, id));
     return kGroupDescribeOperation | (may_use ? kGroupUseOperations : 0);
-}
-
-Task<bool> is_missing_scope(Shared& shared, std::string scope) {
-    namespace pravega = io::pravega::controller::stream::api::grpc::v1;
-    if (scope == shared.options.scope) co_return false;
-    pravega::ScopeInfo request;
-    request.set_scope(scope);
-    const std::string method = proto::controller_method("checkScopeExists");
-    const auto reply = co_await shared.control.call<pravega::ExistsResponse>(
-        method, request.SerializeAsString(), Deadline::after(shared.main.clock, std::chrono::seconds{2}));
-    co_return reply && !reply->exists();
 }
 
 // Each scope has its own limits and its own part of the groups' memory, so a user whose rule has a wildcard must not
@@ -192,8 +178,7 @@ Task<DescribeGroupsResponse> serve(Exchange& exchange, DescribeGroupsRequest req
                 return;
             }
             // The encoded reply has the bytes again.
-            if (!has_memory &&
-                (bytes += 2 * (group.members().weight() + group.roster().weight())) > Exchange::kFreeBytes) {
+            if (!has_memory && (bytes += 2 * (group.members().weight() + group.roster().weight())) > kFreeBytes) {
                 is_left[index] = 1;
                 return;
             }
@@ -208,7 +193,7 @@ Task<DescribeGroupsResponse> serve(Exchange& exchange, DescribeGroupsRequest req
         co_return ok();
     };
     (void)co_await for_each_at_once(exchange.loop().sliced, ids.size(), describe);
-    if (bytes <= Exchange::kFreeBytes) co_return response;
+    if (bytes <= kFreeBytes) co_return response;
     has_memory = co_await exchange.reserve(bytes);
     if (has_memory) (void)co_await for_each_at_once(exchange.loop().sliced, ids.size(), describe);
     co_return response;

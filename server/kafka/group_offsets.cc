@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "common/telemetry/audit.h"
-#include "server/kafka/coordinators.h"
+#include "server/kafka/group_requests.h"
 #include "server/kafka/handlers.h"
 
 namespace millrace::kafka::port {
@@ -74,10 +74,10 @@ Task<Failure> copy_offsets_out(Exchange& exchange, const std::string& id,
     std::size_t bytes = 0;
     const auto copy_if_small = [&](groups::Group& group, const groups::Context& context, groups::Ticket ticket) {
         bytes = 2 * size_of(group);  // the encoded reply has them again
-        if (bytes <= Exchange::kFreeBytes) copy(group, context, ticket);
+        if (bytes <= kFreeBytes) copy(group, context, ticket);
     };
     Failure failure = co_await run_on_group(exchange, id, kUse, copy_if_small);
-    if (failure || bytes <= Exchange::kFreeBytes) co_return failure;
+    if (failure || bytes <= kFreeBytes) co_return failure;
     if (!co_await exchange.reserve(bytes)) co_return Failure{Code::kCoordinatorNotAvailable};
     co_return co_await run_on_group(exchange, id, kUse, std::move(copy));
 }
@@ -264,9 +264,8 @@ Task<OffsetFetchResponse> serve(Exchange& exchange, OffsetFetchRequest request) 
         for (const auto& topic : one.topics) {
             for (const auto& partition : topic.partitions) bytes += 2 * (sizeof partition + partition.metadata->size());
         }
-        unreserved_bytes += std::min(bytes, Exchange::kFreeBytes);
-        if (unreserved_bytes > Exchange::kFreeBytes && !co_await exchange.reserve(std::exchange(unreserved_bytes, 0)))
-            break;
+        unreserved_bytes += std::min(bytes, kFreeBytes);
+        if (unreserved_bytes > kFreeBytes && !co_await exchange.reserve(std::exchange(unreserved_bytes, 0))) break;
         response.groups.push_back({group.group_id, std::move(one.topics), one.error_code});
     }
     co_return response;

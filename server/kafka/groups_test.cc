@@ -2,10 +2,10 @@
 //
 // Kafka's groups through the port, and the call that the command line uses for them.
 #include "common/base/base64.h"
-#include "common/kafka/groups/group.h"
 #include "common/telemetry/metrics.h"
 #include "proto/controller/kafka_groups.h"
 #include "proto/records/kafka_groups.pb.h"
+#include "segmentstore/groups/group.h"
 #include "segmentstore/groups/group_log.h"
 #include "server/frontend/kafka_pages.h"
 #include "server/kafka/testing/rig/port_fixture.h"

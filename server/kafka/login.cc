@@ -64,13 +64,9 @@ Result<SaslToken> parse_sasl_token(std::string_view mechanism, std::string_view 
     return mechanism == "PLAIN" ? parse_plain(token) : parse_bearer(token);
 }
 
-bool Caller::may_create(std::string_view topic) const {
-    return !identity || identity->node || auth::may_create_stream(identity->user->rules, scope, stream_of_topic(topic));
-}
-
-Login::Login(Loop& loop, transport::Connection& connection) : loop_{loop}, connection_{connection} {
+Login::Login(PortLoop& home, transport::Connection& connection) : home_{home}, connection_{connection} {
     if (options_.authenticator == nullptr) return;
-    among_strangers_ = loop_.strangers.insert(loop_.strangers.end(), &connection_);
+    among_strangers_ = home_.strangers.insert(home_.strangers.end(), &connection_);
     connection_.distrust([&connection](const transport::FrameView&) {
         connection.shut({ErrorCode::kTooLarge, connection.peer() + " sent a large request before its login"});
         return false;
@@ -78,7 +74,7 @@ Login::Login(Loop& loop, transport::Connection& connection) : loop_{loop}, conne
 }
 
 Login::~Login() {
-    if (among_strangers_) loop_.strangers.erase(*among_strangers_);
+    if (among_strangers_) home_.strangers.erase(*among_strangers_);
 }
 
 Task<Result<std::shared_ptr<const Caller>>> Login::caller() {
@@ -160,7 +156,7 @@ Result<void> Login::admit(Caller next, std::uint64_t version) {
     if (caller_ && (caller_->scope != next.scope || caller_->name() != next.name()))
         return refused(bad_login("a connection cannot change its user or its scope"));
     accept(std::move(next), version);
-    if (among_strangers_) loop_.strangers.erase(*std::exchange(among_strangers_, std::nullopt));
+    if (among_strangers_) home_.strangers.erase(*std::exchange(among_strangers_, std::nullopt));
     connection_.trust();
     return ok();
 }

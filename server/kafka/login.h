@@ -13,22 +13,10 @@
 #include <string_view>
 #include <vector>
 
-#include "server/kafka/shared.h"
+#include "server/kafka/port_state.h"
+#include "server/topics/caller.h"
 
 namespace millrace::kafka::port {
-
-// A value; any thread.
-struct Caller {
-    bool may(Permission permission, std::string_view resource) const {
-        return !identity || identity->may(permission, resource);
-    }
-    bool may_create(std::string_view topic) const;
-    std::string_view name() const { return identity ? identity->name() : ""; }
-
-    std::string scope;  // of all its topics and groups
-    auth::Credentials credentials;
-    std::optional<auth::Identity> identity{};  // empty if security is off
-};
 
 struct SaslToken {
     std::string authorization;  // as in an HTTP header
@@ -47,7 +35,7 @@ public:
     // For a change of the users or the keys.
     static constexpr std::chrono::seconds kLookEvery{2};
 
-    Login(Loop& loop, transport::Connection& connection);
+    Login(PortLoop& home, transport::Connection& connection);
     Login(const Login&) = delete;
     Login& operator=(const Login&) = delete;
     ~Login();
@@ -79,7 +67,8 @@ private:
     void accept(Caller next, std::uint64_t version);
     Error refused(Error error) const;
 
-    Loop& loop_;
+    PortLoop& home_;
+    Loop& loop_ = home_.loop;
     const Options& options_ = loop_.shared.options;
     Clock& clock_ = loop_.runtime.clock;
     transport::Connection& connection_;

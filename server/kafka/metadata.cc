@@ -107,10 +107,10 @@ void redirect_stuck_client(Exchange& exchange, ClusterMap& cluster) {
 // Clients with a pattern all ask for the same list, so they share its bytes. `key` must determine the reply.
 Frame shared_reply(Exchange& exchange, std::string key, bool is_huge, const std::function<MetadataResponse()>& build) {
     constexpr std::size_t kOwnBytes = 8;  // the length and the correlation id
-    Shared& shared = exchange.shared();
+    PortState& port = exchange.port();
     const auto look_up = [&] {
-        const MutexLock lock{shared.encoded_mutex};
-        const Bytes* const known = shared.encoded_metadata.find(key);
+        const MutexLock lock{port.encoded_mutex};
+        const Bytes* const known = port.encoded_metadata.find(key);
         return known != nullptr ? *known : Bytes{};
     };
     Bytes rest = look_up();
@@ -124,8 +124,8 @@ Frame shared_reply(Exchange& exchange, std::string key, bool is_huge, const std:
     if (rest.empty()) {
         rest = encode_response(build(), exchange.version(), 0).joined().slice(kOwnBytes);
         const std::size_t weight = key.size() + rest.size();
-        const MutexLock lock{shared.encoded_mutex};
-        shared.encoded_metadata.put(std::move(key), rest, weight);
+        const MutexLock lock{port.encoded_mutex};
+        port.encoded_metadata.put(std::move(key), rest, weight);
     }
     ByteBuffer own;
     BigEndianWriter out{own};
@@ -210,7 +210,7 @@ Task<MetadataResponse> serve(Exchange& exchange, MetadataRequest request) {
         }
         return std::move(response);
     };
-    if (described_bytes(found) <= Exchange::kFreeBytes) co_return build();
+    if (described_bytes(found) <= kFreeBytes) co_return build();
 
     // A topic keeps its name, and a partition its container.
     ByteBuffer key;

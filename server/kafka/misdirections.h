@@ -12,9 +12,12 @@
 #include <map>
 
 #include "common/runtime/clock.h"
-#include "server/kafka/options.h"
+#include "server/topics/options.h"
 
 namespace millrace::kafka::port {
+
+using topic_service::ClusterMap;
+using topic_service::kNoBroker;
 
 class Misdirections {
 public:

@@ -152,7 +152,7 @@ private:
 Task<ProduceResponse> Production::run(ProduceRequest request) {
     if (acks_ == 0) exchange_.omit_reply();
     const std::size_t entries = entries_of(request);
-    if (const std::size_t memory = entries * 2 * (sizeof(Target) + sizeof(Batch)); memory > Exchange::kFreeBytes) {
+    if (const std::size_t memory = entries * 2 * (sizeof(Target) + sizeof(Batch)); memory > kFreeBytes) {
         if (!co_await exchange_.reserve(memory)) co_return ProduceResponse{};
     }
 
@@ -211,8 +211,8 @@ std::size_t Production::add(const FoundTopic& found, ProduceRequest::Topic& topi
 // Ends at a failure, since each missing topic can cost a wait. A request that stays behind gets its own exchange.
 Task<void> Production::add_followers(std::int32_t timeout_ms, std::size_t entries) {
     const auto has_failed = [](const Target& target) { return static_cast<bool>(target.failure); };
-    MemoryBudget& budget = exchange_.shared().produce_memory;
-    std::size_t room = Exchange::kFreeBytes;
+    MemoryBudget& budget = exchange_.port().produce_memory;
+    std::size_t room = kFreeBytes;
     FoundTopic found{targets_.back().topic};
     for (std::size_t before = 0; std::ranges::none_of(std::span{targets_}.subspan(before), has_failed);) {
         const std::optional<Request> next = exchange_.follower();
@@ -253,7 +253,7 @@ void Production::note_admission() {
         Batch& batch = batches_[place];
         if (batch.outcome.status == container::Status::kOk &&
             batch.outcome.sequence == container::SequenceCheck::kNext && batch.outcome.layout != batch.known_layout)
-            exchange_.loop().layouts.set(targets_[place].partition().name, batch.outcome.layout);
+            exchange_.port_loop().layouts.set(targets_[place].partition().name, batch.outcome.layout);
         batch.checked = {};
         // No client repeats a batch outside its transaction, so its later batches must not wait for that.
         const Failure& failure = targets_[place].failure;
@@ -307,7 +307,7 @@ Task<void> Production::check_all() {
         target.failure = co_await check(*target.topic, batch);
         if (!target.failure) {
             batch.keyless_position = position_of_hash(exchange_.loop().runtime.random.next());
-            batch.known_layout = exchange_.loop().layouts.find(target.partition().name);
+            batch.known_layout = exchange_.port_loop().layouts.find(target.partition().name);
             if (batch.known_layout) co_await divide(batch);
         }
         if (expanded_bytes_ < kLoopExpansionBytes) continue;
@@ -369,8 +369,8 @@ Task<Failure> Production::check(const Topic& topic, Batch& batch) {
 
 Task<Result<BatchSummary>> Production::summarize_on_pool(const Bytes& bytes) {
     Loop& loop = exchange_.loop();
-    const MemoryBudget::Grant grant = co_await take_memory(loop.shared.expansion_memory, Shared::kExpansionBytes,
-                                                           exchange_.clock(), exchange_.deadline_of(0));
+    const MemoryBudget::Grant grant = co_await take_memory(
+        exchange_.port().expansion_memory, PortState::kExpansionBytes, exchange_.clock(), exchange_.deadline_of(0));
     if (!grant) co_return Error{ErrorCode::kTimedOut, "too many large batches wait to be expanded; try again"};
     co_return co_await run_blocking(loop.runtime.blocking, [bytes] {
         Decompressor decompressor;
@@ -385,8 +385,8 @@ Task<void> Production::work_on(std::size_t bytes, std::function<void(Decompresso
         work(loop.decompressor);
         expanded_bytes_ += bytes;
     } else if (const MemoryBudget::Grant grant =
-                   co_await take_memory(loop.shared.expansion_memory, Shared::kExpansionBytes, exchange_.clock(),
-                                        exchange_.deadline_of(0))) {
+                   co_await take_memory(exchange_.port().expansion_memory, PortState::kExpansionBytes,
+                                        exchange_.clock(), exchange_.deadline_of(0))) {
         co_await run_blocking(loop.runtime.blocking, [&work] {
             Decompressor decompressor;
             work(decompressor);
@@ -490,7 +490,7 @@ Failure Production::append(Loop& loop, const ContainerHandle& container, const T
     batch.checked.pieces = {};
     const container::ProduceOutcome& outcome = batch.outcome;
     if (acks_ != 0) batch.container = container;
-    const PortMetrics& metrics = exchange_.shared().metrics;
+    const PortMetrics& metrics = exchange_.port().metrics;
     switch (outcome.status) {
         case container::Status::kOk:
             if (outcome.sequence == container::SequenceCheck::kDuplicate) {

@@ -8,11 +8,13 @@
 #include <vector>
 
 #include "common/kafka/messages/cluster.h"
-#include "server/kafka/failure.h"
-#include "server/kafka/options.h"
-#include "server/kafka/topic_cache.h"
+#include "server/topics/failure.h"
+#include "server/topics/options.h"
+#include "server/topics/topic_cache.h"
 
 namespace millrace::kafka::port {
+
+using namespace topic_service;
 
 class Replicas {
 public:

@@ -5,8 +5,8 @@
 #include <set>
 #include <utility>
 
+#include "server/kafka/group_requests.h"
 #include "server/kafka/handlers.h"
-#include "server/kafka/surveys.h"
 
 namespace millrace::kafka::port {
 namespace {
@@ -88,11 +88,11 @@ Task<std::vector<RosterView>> describe_rosters(Exchange& exchange, GroupType typ
                 view = group.roster().describe();
             } else {
                 bytes = 2 * group.roster().weight() + std::min(slices, group.size() * group.lasting_weight() / 8);
-                if ((unreserved += bytes) <= Exchange::kFreeBytes) view = group.roster().describe();
+                if ((unreserved += bytes) <= kFreeBytes) view = group.roster().describe();
             }
         };
         Failure failure = co_await run_on_group(exchange, id, {.only_reads = true}, look);
-        if (unreserved > Exchange::kFreeBytes) {
+        if (unreserved > kFreeBytes) {
             if (!co_await exchange.reserve(std::exchange(unreserved, 0))) break;
             failure = co_await run_on_group(exchange, id, {.only_reads = true}, look);
         }

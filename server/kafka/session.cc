@@ -43,15 +43,15 @@ Error unserved(const RequestHeader& header) {
 
 }  // namespace
 
-Session::Session(Loop& loop, std::unique_ptr<ByteStream> stream, std::string listener)
-    : loop_{loop},
+Session::Session(PortLoop& home, std::unique_ptr<ByteStream> stream, std::string listener)
+    : home_{home},
       listener_{std::move(listener)},
-      connection_{loop.runtime, std::move(stream), connection_options(loop)} {
-    loop_.shared.metrics.connections.add(1);
+      connection_{loop_.runtime, std::move(stream), connection_options(loop_)} {
+    home_.port.metrics.connections.add(1);
     connection_.on_end([this] { stop_intake(); });
 }
 
-Session::~Session() { loop_.shared.metrics.connections.add(-1); }
+Session::~Session() { home_.port.metrics.connections.add(-1); }
 
 Task<void> Session::run() {
     if (loop_.shared.options.authenticator != nullptr) {
@@ -63,7 +63,7 @@ Task<void> Session::run() {
     if (const Result<void> served = co_await serve_frames(); !served) report(served.error());
     end_after_drain();
     co_await gate_.close();
-    co_await end_share_session(loop_, share_session_);
+    co_await end_share_session(home_.port, share_session_);
     co_await connection_.close();
 }
 
@@ -118,8 +118,8 @@ Task<Result<void>> Session::begin(Bytes frame) {
     bytes_ahead_ += ahead;
     loop_.shard.pressure().delayed_bytes += ahead;
     Exchange& exchange =
-        exchanges_.emplace_back(Exchange::Home{loop_, login_, limits_, changed_, refused_, misdirections_, backlog_,
-                                               fetch_session_, share_session_, opened_, listener_, unread_},
+        exchanges_.emplace_back(Exchange::Home{home_.port, loop_, login_, limits_, changed_, refused_, misdirections_,
+                                               backlog_, fetch_session_, share_session_, opened_, listener_, unread_},
                                 std::move(request->header), std::move(caller));
     if (MR_MUTANT("kafka.produce_out_of_turn")) exchange.has_turn_ = false;
     const Executor& executor =
@@ -180,7 +180,7 @@ Task<void> Session::answer(Exchange& exchange, const Service& service, Bytes bod
     exchange.reply_ = reply && exchange.has_reply_ ? std::move(reply).value() : Frame{};
     exchange.let_next_begin();
     const std::chrono::duration<double> took = loop_.runtime.clock.now() - began;
-    auto& durations = *loop_.shared.metrics.durations.at(service.call);
+    auto& durations = *home_.port.metrics.durations.at(service.call);
     for (std::size_t i = 0; i < exchange.requests_; ++i) durations.observe(took.count());
     send_ready_replies();
 }

@@ -25,7 +25,7 @@ public:
     // How long a session that ends waits for its last replies, and then for the peer to read them.
     static constexpr std::chrono::seconds kDrainLimit{2};
 
-    Session(Loop& loop, std::unique_ptr<ByteStream> stream, std::string listener = {});
+    Session(PortLoop& home, std::unique_ptr<ByteStream> stream, std::string listener = {});
     ~Session() override;
 
     Task<void> run() override;
@@ -45,13 +45,14 @@ private:
     bool replies_have_room() const override { return connection_.has_drained(send_queue_bytes_); }
     Task<Result<void>> room_for_replies() override { return connection_.drained(send_queue_bytes_); }
 
-    Loop& loop_;
+    PortLoop& home_;
+    Loop& loop_ = home_.loop;
     const std::string listener_;
     const std::size_t send_queue_bytes_ = loop_.shard.commons().options.send_queue_bytes;
     const MonotonicTime opened_ = loop_.runtime.clock.now();
     transport::Connection connection_;
     Gate gate_;
-    Login login_{loop_, connection_};
+    Login login_{home_, connection_};
     segmentstore::ConnectionLimits limits_{loop_.shard.pressure(), [] {}, *this, gate_};
     RefusedBatches refused_;
     Backlog backlog_{connection_};

@@ -10,14 +10,22 @@
 #include "common/runtime/at_once.h"
 #include "common/runtime/crossing.h"
 #include "common/runtime/mutant.h"
-#include "server/kafka/coordinators.h"
+#include "server/kafka/group_requests.h"
 #include "server/kafka/handlers.h"
-#include "server/kafka/live_queue.h"
 #include "server/kafka/share_session.h"
 #include "server/kafka/targets.h"
+#include "server/queues/live_queue.h"
 
 namespace millrace::kafka::port {
 namespace {
+
+using queue_service::Holder;
+using queue_service::holder_of;
+using queue_service::LiveQueue;
+using queue_service::LiveQueues;
+using queue_service::QueueHandle;
+using queue_service::QueueName;
+using queue_service::Taken;
 
 constexpr std::chrono::milliseconds kShareWaitMax{60'000};
 constexpr std::chrono::milliseconds kLargeShareWaitMax{500};
@@ -135,8 +143,8 @@ Task<Failure> Sharing::enter_session() {
                                     [](const auto& one) { return !one.acknowledgement_batches.empty(); }))
                 co_return Failure{Code::kInvalidRequest, "the first request of a session cannot acknowledge"};
         }
-        co_await end_share_session(exchange_.loop(), session_);
-        session_ = {++exchange_.shared().queues->last_session, exchange_.caller().scope, group, member};
+        co_await end_share_session(exchange_.port(), session_);
+        session_ = {++exchange_.port().queues.last_session, exchange_.caller().scope, group, member};
         session_.served_at = exchange_.clock().now();
     }
     if (session_.group != group || session_.member != member || session_.scope != exchange_.caller().scope)
@@ -185,8 +193,8 @@ Task<Failure> Sharing::find_parts() {
     if (const std::size_t bytes = session_.partitions.size() * kSharedPartitionBytes; bytes > session_.grant.bytes()) {
         session_.grant = {};
         // The limit on connections bounds the small ones.
-        if (bytes > 4096 && !(session_.grant = exchange_.shared().session_memory.try_take(bytes))) {
-            co_await end_share_session(exchange_.loop(), session_);
+        if (bytes > 4096 && !(session_.grant = exchange_.port().session_memory.try_take(bytes))) {
+            co_await end_share_session(exchange_.port(), session_);
             co_return Failure{Code::kShareSessionLimitReached,
                               "sessions have no more memory; raise kafka-memory-bytes"};
         }
@@ -297,11 +305,11 @@ Task<ShareFetchResponse> Sharing::run() {
         if (stop.has_steps) co_await exchange_.visit(*stop.loop, [&](Visit& visit) { return sync(visit, stop); });
     }
     if (is_overtaken_) {
-        co_await end_share_session(exchange_.loop(), session_);
+        co_await end_share_session(exchange_.port(), session_);
         co_return ShareFetchResponse{.error_code = exchange_.note({Code::kShareSessionNotFound})};
     }
     ShareFetchResponse response = reply();
-    if (closes()) co_await end_share_session(exchange_.loop(), session_);
+    if (closes()) co_await end_share_session(exchange_.port(), session_);
     co_return response;
 }
 
@@ -310,7 +318,8 @@ Task<void> Sharing::pass(Visit& visit, Stop& stop) {
     for (Part* const part : stop.parts) {
         if (!part->must_step && (!part->is_fetched || part->taken.failure)) continue;
         Failure failure;
-        const QueueHandle queue = part->queue ? part->queue : visit.loop().queues->open(part->name, failure);
+        const QueueHandle queue =
+            part->queue ? part->queue : exchange_.port().queues.queues_on(visit.loop()).open(part->name, failure);
         if (queue) {
             queue->use();
             if (is_overtaken_ |= is_overtaken(*part, *queue); is_overtaken_) co_return;
@@ -385,10 +394,11 @@ Task<void> Sharing::wait(MonotonicTime until) {
     const auto visits = std::make_shared<std::vector<Visit*>>(stops_.size());
     std::atomic<bool> is_over{false};
     const auto wait_here = [&](Visit& visit, std::size_t place) -> Task<void> {
-        std::vector<LiveQueue::Waiter> waiters(stops_[place].parts.size());
+        std::vector<Waiter> waiters(stops_[place].parts.size());
         for (auto waiter = waiters.begin(); const Part* const part : stops_[place].parts) {
             if (!part->is_fetched || part->taken.failure) continue;
-            const QueueHandle queue = visit.loop().queues->find(LiveQueues::key_of(part->name));
+            const QueueHandle queue =
+                exchange_.port().queues.queues_on(visit.loop()).find(LiveQueues::key_of(part->name));
             if (!queue) co_return;
             // A member's locked records may wait in a queue that is opening.
             if (!queue->is_open()) {
@@ -466,25 +476,26 @@ ShareFetchResponse Sharing::reply() {
     }
     if (bytes_ > 0) session_.served_at = exchange_.clock().now();
     if (permit_ && permit_->tenant) permit_->budget().settle_read(1, bytes_, exchange_.clock().now());
-    exchange_.shared().metrics.fetched_bytes.add(bytes_);
+    exchange_.port().metrics.fetched_bytes.add(bytes_);
     return response;
 }
 
 }  // namespace
 
-Task<void> end_share_session(Loop& loop, ShareSession& session) {
+Task<void> end_share_session(PortState& port, ShareSession& session) {
     const ShareSession ended = std::exchange(session, {});
     std::map<Loop*, std::vector<groups::PartitionKey>> by_loop;
     for (const auto& [key, wanted] : ended.partitions) {
         if (!wanted.topic) continue;
         const ContainerId place = wanted.topic->partitions[static_cast<std::size_t>(key.second)].container;
-        by_loop[&loop.home_of(place)].push_back({wanted.topic->id, key.second});
+        by_loop[&port.shared.loops.front()->home_of(place)].push_back({wanted.topic->id, key.second});
     }
-    for (Loop* const home : loop.shared.loops) {
+    for (Loop* const home : port.shared.loops) {
         if (!by_loop.contains(home)) continue;
         (void)co_await on(home->runtime.executor, [&]() -> Task<bool> {
             for (const groups::PartitionKey partition : by_loop.at(home)) {
-                if (const QueueHandle queue = home->queues->find({ended.scope, ended.group, false, partition}))
+                if (const QueueHandle queue =
+                        port.queues.queues_on(*home).find({ended.scope, ended.group, false, partition}))
                     queue->leave(holder_of(ended.member), ended.number);
             }
             co_return true;

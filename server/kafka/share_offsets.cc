@@ -8,9 +8,8 @@
 
 #include "common/runtime/crossing.h"
 #include "common/telemetry/audit.h"
-#include "server/kafka/group_admin.h"
+#include "server/kafka/group_requests.h"
 #include "server/kafka/handlers.h"
-#include "server/kafka/queues.h"
 
 namespace millrace::kafka::port {
 namespace {
@@ -82,7 +81,7 @@ Task<Failure> alter_share_offsets(Exchange& exchange, const AlterShareGroupOffse
         if (found.topic) names.push_back(topic.topic_name);
         topics[topic.topic_name] = found;
     }
-    const auto find = [&] { return shared.admin->find_starts(caller.scope, names, settings); };
+    const auto find = [&] { return exchange.port().admin.find_starts(caller.scope, names, settings); };
     auto usual = co_await on(shared.main.executor, find);
     settings.start = groups::ShareSettings::Start::kEarliest;
     auto heads = co_await on(shared.main.executor, find);
@@ -134,8 +133,8 @@ Task<Failure> alter_share_offsets(Exchange& exchange, const AlterShareGroupOffse
 
 Task<Failure> notify_queues(Exchange& exchange, std::string id) {
     Shared& shared = exchange.shared();
-    const Result<void> done =
-        co_await on(shared.main.executor, [&] { return refresh_queues(shared, exchange.caller().scope, id); });
+    const Result<void> done = co_await on(
+        shared.main.executor, [&] { return exchange.port().admin.refresh_queues(exchange.caller().scope, id); });
     co_return done ? Failure{} : Failure{Code::kCoordinatorLoadInProgress, done.error().detail()};
 }
 
@@ -150,7 +149,7 @@ Task<DescribeShareGroupOffsetsResponse> serve(Exchange& exchange, DescribeShareG
         if (failure) answer.topics.clear();
         for (const auto& topic : answer.topics)
             unreserved += 2 * topic.partitions.size() * sizeof(ShareOffsets::Partition);
-        if (unreserved > Exchange::kFreeBytes && !co_await exchange.reserve(std::exchange(unreserved, 0))) break;
+        if (unreserved > kFreeBytes && !co_await exchange.reserve(std::exchange(unreserved, 0))) break;
         response.groups.push_back(std::move(answer));
     }
     co_return response;

@@ -12,11 +12,13 @@
 
 #include "common/kafka/messages/message.h"
 #include "common/runtime/memory_budget.h"
-#include "server/kafka/topic_cache.h"
+#include "server/topics/topic_cache.h"
 
 namespace millrace::kafka::port {
 
-struct Loop;
+using topic_service::TopicHandle;
+
+struct PortState;
 
 struct ShareSession {
     struct Wanted {
@@ -41,7 +43,7 @@ struct ShareSession {
     MonotonicTime settled_at{};
 };
 
-// Tells the session's queues that it has ended, and empties it. Thread rule: `loop`, which is the session's.
-Task<void> end_share_session(Loop& loop, ShareSession& session);
+// Tells the session's queues that it has ended, and empties it. Thread rule: the session's loop.
+Task<void> end_share_session(PortState& port, ShareSession& session);
 
 }  // namespace millrace::kafka::port

@@ -19,27 +19,6 @@ Target::Target(const FoundTopic& found, std::int32_t its_index)
         failure = {Code::kUnknownTopicOrPartition, "the topic has no partition " + std::to_string(index)};
 }
 
-Failure failure_of(const topics::Answer& answer, Loop& loop) {
-    const std::string detail = answer.error ? answer.error->detail() : "";
-    switch (answer.status) {
-        case topics::Status::kOk:
-        case topics::Status::kNotCached:
-            return {};
-        case topics::Status::kNoSuchPartition:
-            return no_partition();
-        case topics::Status::kOutOfRange:
-            return {Code::kOffsetOutOfRange};
-        case topics::Status::kUnavailable:
-            return {Code::kKafkaStorageError, detail};
-        case topics::Status::kFailed:
-            if (answer.error) loop.shard.pressure().report_bad_read(*answer.error);
-            return {Code::kCorruptMessage, detail};
-        case topics::Status::kStopped:
-            break;
-    }
-    return not_leader();
-}
-
 std::vector<Group> group_by_loop(const Exchange& exchange, std::span<const Target> targets) {
     std::vector<Group> groups;
     for (std::size_t place = 0; place < targets.size(); ++place) {
@@ -62,25 +41,6 @@ Task<void> visit_groups(Exchange& exchange, const std::vector<Group>& groups, Gr
     const Executor& here = exchange.header().call == Call::kProduce ? loop.runtime.executor : loop.sliced;
     (void)co_await (groups.size() == 1 ? visit_one(0)
                                        : for_each_at_once(here, groups.size(), visit_one, groups.size()));
-}
-
-Task<void> search_at_once(Shared& shared, std::size_t count, std::size_t parts,
-                          std::function<Task<void>(std::size_t)> search) {
-    constexpr std::size_t kSearchBytes = 256 * 1024;
-    const Executor executor = co_await this_executor();
-    std::size_t next = 0;
-    Gate helpers;
-    // The helpers start once the first search waits. They leave memory for fetches and preludes.
-    for (std::size_t helper = 1; helper < std::min(count, (kSearchesAtOnce + parts - 1) / parts); ++helper) {
-        helpers.spawn(executor, [&]() -> Task<void> {
-            if (next == count) co_return;
-            MemoryBudget& budget = shared.read_back_memory;
-            const MemoryBudget::Grant grant = budget.try_take(kSearchBytes, budget.bytes_max() / 2);
-            while (grant && next < count) co_await search(next++);
-        });
-    }
-    while (next < count) co_await search(next++);
-    co_await helpers.close();
 }
 
 Task<void> ask_partitions(Exchange& exchange, std::span<Target> targets, Deadline deadline, Question question) {

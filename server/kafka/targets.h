@@ -13,9 +13,6 @@
 
 namespace millrace::kafka::port {
 
-// How long an answer waits for the proof that this process owns the container.
-inline constexpr std::chrono::seconds kProofLimit{10};
-
 struct Target {
     // The failure has a code that producers and consumers expect.
     Target(const FoundTopic& found, std::int32_t its_index);
@@ -28,11 +25,6 @@ struct Target {
     Failure failure;
 };
 
-inline Failure not_leader() { return {Code::kNotLeaderOrFollower, "another node serves the partition"}; }
-inline Failure no_partition() { return {Code::kUnknownTopicOrPartition, "the topic has been deleted"}; }
-// Translates an answer of the partitions, and logs damage. Thread rule: `loop`.
-Failure failure_of(const topics::Answer& answer, Loop& loop);
-
 // The targets of one loop, by their places in the request.
 struct Group {
     Loop* loop;
@@ -44,12 +36,6 @@ std::vector<Group> group_by_loop(const Exchange& exchange, std::span<const Targe
 // Visits all loops at once. Each visit may change what belongs to its own targets.
 using GroupWork = std::function<Task<void>(Visit&, std::span<const std::size_t> places)>;
 Task<void> visit_groups(Exchange& exchange, const std::vector<Group>& groups, GroupWork work);
-
-// Calls `search` for each number below `count`. Up to kSearchesAtOnce / `parts` calls wait for long-term storage side
-// by side, as far as the memory for reading back allows. Thread rule: any loop.
-inline constexpr std::size_t kSearchesAtOnce = 64;
-Task<void> search_at_once(Shared& shared, std::size_t count, std::size_t parts,
-                          std::function<Task<void>(std::size_t)> search);
 
 // Puts a question to each target that has not failed, on its container's loop, and waits until clients may see the
 // answers. The answers' errors become the targets' failures. Questions run side by side.

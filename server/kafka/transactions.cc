@@ -8,7 +8,7 @@
 #include "common/runtime/at_once.h"
 #include "common/telemetry/audit.h"
 #include "segmentstore/state/partitions.h"
-#include "server/kafka/coordinators.h"
+#include "server/kafka/group_requests.h"
 #include "server/kafka/handlers.h"
 #include "server/kafka/targets.h"
 
@@ -38,16 +38,6 @@ bool may_write_in(const auth::Identity& identity, const std::string& scope) {
         const std::size_t star = last.find('*');
         return may_write(last) || (star != std::string::npos && may_write(last.substr(star)));
     });
-}
-
-std::string id_resource(const std::string& scope, const std::string& id) {
-    return auth::transactional_id_resource(scope, escaped_group_id(id));
-}
-
-// Otherwise an id belongs to the first writer that uses it, because older users files have no rules for ids.
-bool only_rules_count(const Caller& caller, const std::string& scope, const std::string& id) {
-    return caller.identity && caller.identity->user &&
-           auth::has_rules_for_id(caller.identity->user->rules, scope, escaped_group_id(id));
 }
 
 Failure refuse_id(const Exchange& exchange, const std::string& id, std::string why) {
@@ -156,12 +146,6 @@ std::vector<DescribeProducersResponse::Producer> producers_of(const container::P
 }
 
 }  // namespace
-
-bool may_see_id(const Caller& caller, const std::string& scope, const std::string& id, const std::string& owner) {
-    if (only_rules_count(caller, scope, id)) return caller.may(Permission::kRead, id_resource(scope, id));
-    return caller.name() == owner || caller.may(Permission::kReadUpdate, id_resource(scope, id)) ||
-           caller.may(Permission::kReadUpdate, auth::scope_resource(scope));
-}
 
 Failure check_transactional_id(const Exchange& exchange, const std::string& id) {
     if (id.empty() || id.size() > groups::kTransactionalIdBytesMax)

@@ -5,11 +5,11 @@
 #include <numeric>
 
 #include "common/base/base64.h"
-#include "common/kafka/groups/change.h"
 #include "common/telemetry/metrics.h"
 #include "common/wire/transaction_steps.h"
 #include "proto/controller/kafka_groups.h"
 #include "proto/records/kafka_groups.pb.h"
+#include "segmentstore/groups/change.h"
 #include "server/kafka/testing/rig/port_fixture.h"
 #include "server/kafka/testing/transactor.h"
 
@@ -27,11 +27,11 @@ protected:
 
     KafkaTransactions() {
         options_.cluster = [this] {
-            const port::ClusterMap::Node self{7, {"server", 9092}};
-            const port::ClusterMap::Node other{8, {"server", 9092}, "", {}, {"server", data_port_}};
+            const topic_service::ClusterMap::Node self{7, {"server", 9092}};
+            const topic_service::ClusterMap::Node other{8, {"server", 9092}, "", {}, {"server", data_port_}};
             const bool is_far = GetParam() > 1 && !asks_as_operator_;
-            return port::ClusterMap{"test", 7, is_far ? std::vector{self, other} : std::vector{self},
-                                    std::vector(kContainers, is_far ? 8 : 7)};
+            return topic_service::ClusterMap{"test", 7, is_far ? std::vector{self, other} : std::vector{self},
+                                             std::vector(kContainers, is_far ? 8 : 7)};
         };
     }
 
@@ -464,7 +464,9 @@ TEST_P(KafkaTransactions, APartAbortsOnlyWhatEveryCoordinatorDenies) {
 
 // A transactional producer would never find its coordinator again.
 TEST_P(KafkaTransactions, AServerThatStillStartsGivesNoMetadata) {
-    options_.cluster = [] { return port::ClusterMap{"test", 7, {}, std::vector(kContainers, port::kNoBroker)}; };
+    options_.cluster = [] {
+        return topic_service::ClusterMap{"test", 7, {}, std::vector(kContainers, topic_service::kNoBroker)};
+    };
     // A cluster's node begins with the oldest level.
     if (GetParam() > 1) store_options_.level = [] { return kOldestLevel; };
     start();

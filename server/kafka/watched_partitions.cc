@@ -6,8 +6,7 @@
 
 #include "segmentstore/state/partitions.h"
 #include "segmentstore/topics/partition_view.h"
-#include "server/kafka/preludes.h"
-#include "server/kafka/visit.h"
+#include "server/topics/preludes.h"
 
 namespace millrace::kafka::port {
 namespace {
@@ -18,7 +17,7 @@ constexpr int kKeptSweeps = 5;
 // By default, a consumer may take this long between two polls.
 constexpr int kDroppedReadSweeps = 300;
 
-void wake_fetch(WatchedPartitions::Waiter* one) { one->visit->wake(); }
+void wake_fetch(Waiter* one) { one->visit->wake(); }
 
 // The container still gives the partition's ends.
 Task<topics::Fetched> fetch_prelude(Preludes& preludes, container::Container& container,

@@ -13,26 +13,16 @@
 #include <utility>
 #include <vector>
 
-#include <boost/intrusive/list.hpp>
-
 #include "segmentstore/topics/partitions.h"
 #include "server/kafka/fetch_session.h"
-#include "server/kafka/topic_cache.h"
+#include "server/topics/visit.h"
 
 namespace millrace::kafka::port {
 
-class Preludes;
-class Visit;
+using namespace topic_service;
 
 class WatchedPartitions {
 public:
-    // unlink() and the destructor end its wait.
-    struct Waiter : boost::intrusive::list_base_hook<boost::intrusive::link_mode<boost::intrusive::auto_unlink>> {
-        Visit* visit = nullptr;
-        std::uint64_t tails = 0;  // in a row: the bits of those that wake it
-    };
-    using Waiters = boost::intrusive::list<Waiter, boost::intrusive::constant_time_size<false>>;
-
     struct Tail final : container::WaitingReader {
         Tail(Waiters& of_row, std::uint64_t its_bit) : waiters{of_row}, bit{its_bit} {}
         void on_readable() override;
@@ -55,8 +45,6 @@ public:
     };
     // The partition, the offset, the most bytes, and whether only committed records count.
     using ReadKey = std::tuple<const Topic::Partition*, std::int64_t, std::size_t, bool>;
-    // Partitions::fetch() needs this much besides its result.
-    static constexpr std::size_t kReadExtraBytes = 1 << 20;
 
     // The arguments must outlive this object.
     WatchedPartitions(const Runtime& runtime, topics::Partitions& partitions, MemoryBudget& read_memory)

@@ -7,11 +7,11 @@ millrace_library(migrate
     ledger_chain.cc leftovers.cc lost_extents.cc lost_mark.cc metadata_copies.cc new_cluster.cc new_server.cc old_disks.cc
     old_log.cc old_server.cc ownership.cc recover.cc
     row_reader.cc row_replay.cc salvage.cc topic_salvage.cc transaction_ends.cc
-  USES node backup controller cluster inspect store tables container coordinator kafka_groups state tiering storage_open
+  USES node backup controller cluster inspect store tables container kafka_groups state tiering storage_open
     storage ledger metadata_embedded metadata keyvalue proto rpc controller_store telemetry model runtime base
     bookie log wire)
 millrace_test(migrate SOURCES migrate_test.cc USES migrate node tables tiering metadata_testing sim LABELS sim)
 millrace_test(old_log SOURCES old_log_test.cc old_log_sim_test.cc topic_recovery_test.cc transaction_ends_test.cc
-  USES migrate node bookie coordinator kafka_groups ledger ledger_testing metadata_testing tiering topics wire sim
+  USES migrate node bookie kafka_groups ledger ledger_testing metadata_testing tiering topics wire sim
   LABELS sim)
 millrace_test(export_container SOURCES export_test.cc USES migrate inspect store log storage_testing sim)

@@ -17,7 +17,6 @@
 #include "controller/server/controller.h"
 #include "proto/controller/kafka_groups.h"
 #include "proto/controller/queue_calls.h"
-#include "segmentstore/port/data_port.h"
 #include "server/os/exit_codes.h"
 #include "server/os/files.h"
 #include "server/os/machine.h"
@@ -280,17 +279,17 @@ Result<segmentstore::SegmentStoreOptions> ServerProcess::complete(segmentstore::
     measure(options.table_engine);
     MR_TRY(options.loops, loops_.start(runtime_, settings_, has_bookie));
     if (const auto port = settings_.kafka.listening_port()) {
-        options.ports.push_back(kafka_.emplace(runtime_, kafka_options()).port({*settings_.bind, *port}));
+        options.ports.push_back(kafka_.emplace(runtime_, kafka_options()).kafka_port({*settings_.bind, *port}));
         for (const KafkaListener& listener : settings_.kafka.further_listeners())
-            options.ports.push_back(kafka_->further_port({*settings_.bind, listener.port}, listener.name));
-        options.ports.front() = segmentstore::data_port(options.ports.front().listen, kafka_->transaction_steps());
+            options.ports.push_back(kafka_->kafka_port({*settings_.bind, listener.port}, listener.name));
+        options.ports.front() = kafka_->data_port(options.ports.front().listen);
         local_calls_.add(std::string{proto::kKafkaGroupsMethod}, kafka_->group_calls());
         local_calls_.add(std::string{proto::kKafkaQueuesMethod}, kafka_->queue_calls());
     }
     return options;
 }
 
-kafka::port::Options ServerProcess::kafka_options() {
+kafka::topic_service::Options ServerProcess::kafka_options() {
     const KafkaSettings& settings = settings_.kafka;
     auth::AuthService* const auth = security_.auth();
     // These calls stay in the process, so the name stands for the certificate that a node would show.

@@ -19,7 +19,7 @@
 #include "common/runtime/gate.h"
 #include "common/runtime/signal.h"
 #include "common/telemetry/process_metrics.h"
-#include "server/kafka/broker.h"
+#include "server/broker/broker.h"
 #include "server/process/engine_metrics.h"
 #include "server/process/event_loops.h"
 #include "server/rest/sampler.h"
@@ -54,7 +54,7 @@ public:
     // See rest::SamplerOptions.
     virtual Task<bool> groups_may_have_changed() { co_return true; }
     // The Kafka port calls this, perhaps before the parts have started.
-    virtual kafka::port::ClusterMap kafka_cluster() const = 0;
+    virtual kafka::topic_service::ClusterMap kafka_cluster() const = 0;
 };
 
 class ServerProcess {
@@ -121,7 +121,7 @@ private:
     Task<void> end_on_signal();
     void start_sampler();
     Task<Result<void>> start_pages();
-    kafka::port::Options kafka_options();
+    kafka::topic_service::Options kafka_options();
     void log_browser_address(bool has_controller) const;
     Task<void> stop();
 
@@ -141,7 +141,7 @@ private:
     std::unique_ptr<DirectoryLock> lock_;
     std::unique_ptr<telemetry::HttpServer> http_;
     std::unique_ptr<telemetry::HttpServer> second_http_;  // the same pages on a port that browsers allow; may be null
-    std::optional<kafka::port::Broker> kafka_;
+    std::optional<kafka::Broker> kafka_;
     std::optional<Endpoint> kafka_address_;
     std::unique_ptr<Assembly> assembly_;
     Signal stopping_;

@@ -44,7 +44,7 @@ public:
     Endpoint address_inside(const Endpoint& store) const override {
         return {settings_.binds_all_addresses() ? "127.0.0.1" : *settings_.bind, store.port};
     }
-    kafka::port::ClusterMap kafka_cluster() const override { return kafka_cluster_; }
+    kafka::topic_service::ClusterMap kafka_cluster() const override { return kafka_cluster_; }
 
 private:
     Task<Result<void>> start();
@@ -69,7 +69,7 @@ private:
     cluster::ChoreRunner chores_{runtime_, [this](cluster::Chore chore) { return begin_chore(chore); }};
     std::unique_ptr<controller::Controller> controller_;
     std::optional<segmentstore::LoadReporter> load_reporter_;
-    kafka::port::ClusterMap kafka_cluster_;
+    kafka::topic_service::ClusterMap kafka_cluster_;
     OneShot<Result<void>> ended_;
 };
 

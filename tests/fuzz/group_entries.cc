@@ -4,10 +4,10 @@
 // from them, and the steps of transactions between nodes.
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
-#include "common/kafka/groups/group.h"
-#include "common/kafka/groups/transactional_id.h"
-#include "common/kafka/groups/window.h"
 #include "common/wire/transaction_steps.h"
+#include "segmentstore/groups/group.h"
+#include "segmentstore/groups/transactional_id.h"
+#include "segmentstore/groups/window.h"
 #include "tests/fuzz/entries.h"
 #include "tests/fuzz/input.h"
 

@@ -1,4 +1,4 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # node_kafka: the cluster as the Kafka port shows it.
-millrace_library(node_kafka SOURCES kafka_map.cc USES cluster kafka_port load)
+millrace_library(node_kafka SOURCES kafka_map.cc USES cluster load topic_service)

@@ -8,8 +8,9 @@
 
 namespace millrace::server {
 
-kafka::port::ClusterMap kafka_map(const cluster::ClusterState& state, std::string cluster_id, cluster::NodeId self) {
-    kafka::port::ClusterMap map{.id = std::move(cluster_id), .self = static_cast<std::int32_t>(self)};
+kafka::topic_service::ClusterMap kafka_map(const cluster::ClusterState& state, std::string cluster_id,
+                                           cluster::NodeId self) {
+    kafka::topic_service::ClusterMap map{.id = std::move(cluster_id), .self = static_cast<std::int32_t>(self)};
     for (const auto& [id, member] : state.members) {
         if (member.kafka)
             map.nodes.push_back({static_cast<std::int32_t>(id), *member.kafka, member.report.zone,
@@ -20,7 +21,8 @@ kafka::port::ClusterMap kafka_map(const cluster::ClusterState& state, std::strin
         // An assignee holds requests while the container opens, which is faster than a client's next try.
         const cluster::Member* server = state.server(ContainerId{container});
         if (server == nullptr) server = state.assignee(ContainerId{container});
-        map.servers.push_back(server != nullptr ? static_cast<std::int32_t>(server->id) : kafka::port::kNoBroker);
+        map.servers.push_back(server != nullptr ? static_cast<std::int32_t>(server->id)
+                                                : kafka::topic_service::kNoBroker);
     }
     for (const auto& [id, address] : state.map.known) {
         const cluster::Member* const member = state.member(id);

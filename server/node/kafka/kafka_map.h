@@ -6,10 +6,11 @@
 #include <string>
 
 #include "common/cluster/state.h"
-#include "server/kafka/options.h"
+#include "server/topics/options.h"
 
 namespace millrace::server {
 
-kafka::port::ClusterMap kafka_map(const cluster::ClusterState& state, std::string cluster_id, cluster::NodeId self);
+kafka::topic_service::ClusterMap kafka_map(const cluster::ClusterState& state, std::string cluster_id,
+                                           cluster::NodeId self);
 
 }  // namespace millrace::server

@@ -91,7 +91,7 @@ public:
     std::size_t controllers() const override;
     Task<bool> groups_may_have_changed() override;
     Endpoint address_inside(const Endpoint& store) const override;
-    kafka::port::ClusterMap kafka_cluster() const override;
+    kafka::topic_service::ClusterMap kafka_cluster() const override;
 
 private:
     // Joins or creates the cluster and opens the ports. Waits for ZooKeeper.
@@ -354,7 +354,7 @@ Endpoint NodeServer::address_inside(const Endpoint& store) const {
     return store;
 }
 
-kafka::port::ClusterMap NodeServer::kafka_cluster() const {
+kafka::topic_service::ClusterMap NodeServer::kafka_cluster() const {
     return kafka_map(node_->view().state(), cluster_, node_->id());
 }
 

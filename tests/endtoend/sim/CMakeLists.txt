@@ -4,7 +4,7 @@
 millrace_library(sim_cluster
   SOURCES draws.cc embedded_metadata.cc node_faults.cc reply_faults.cc sim_cluster.cc sim_documents.cc sim_nodes.cc
     sim_operator.cc stream_workload.cc transaction_load.cc
-  USES node node_kafka frontend kafka_port cluster bookie ledger keyvalue_testing ledger_testing storage_testing client controller port store metadata_testing metadata sim_rpc sim history wire model runtime base)
+  USES node node_kafka frontend broker cluster bookie ledger keyvalue_testing ledger_testing storage_testing client controller port store metadata_testing metadata sim_rpc sim history wire model runtime base)
 # The server's allocator also makes a seed cheaper. Sanitizers bring their own.
 if(NOT MILLRACE_SANITIZER)
   find_library(MILLRACE_JEMALLOC jemalloc REQUIRED)

@@ -16,8 +16,8 @@
 #include "segmentstore/log/ledger/log_record_format.h"
 #include "segmentstore/port/data_port.h"
 #include "segmentstore/storage/history/storage_history.h"
+#include "server/broker/broker.h"
 #include "server/frontend/local_calls.h"
-#include "server/kafka/broker.h"
 #include "server/node/disk_guard.h"
 #include "server/node/history_keeper.h"
 #include "server/node/kafka/kafka_map.h"
@@ -71,7 +71,7 @@ struct SimNodes::Process {
     server::rest::LocalCalls local_calls;
     std::unique_ptr<rpc::Rpc> rpc;
     std::optional<sim::SimLoops> loops;
-    std::optional<kafka::port::Broker> kafka;
+    std::optional<kafka::Broker> kafka;
     std::optional<server::DiskGuard> disk;
     std::optional<storage::StorageHistory> history;
     std::optional<server::ClusterNode> node;
@@ -187,7 +187,7 @@ Task<Result<void>> SimNodes::guard_storage(std::uint32_t node, Process& process,
 }
 
 segmentstore::Port SimNodes::open_kafka(Process& process, const std::string& host, const std::string& cluster) {
-    kafka::port::Options options;
+    kafka::topic_service::Options options;
     options.controller = [&process](rpc::Request request) { return process.local_calls.call(std::move(request)); };
     options.cluster = [&process, cluster] {
         return server::kafka_map(process.node->view().state(), cluster, process.node->id());
@@ -195,7 +195,7 @@ segmentstore::Port SimNodes::open_kafka(Process& process, const std::string& hos
     options.channel = [&process](Endpoint node) { return process.rpc->channel(std::move(node)); };
     process.kafka.emplace(process.runtime, std::move(options));
     process.local_calls.add(std::string{proto::kKafkaGroupsMethod}, process.kafka->group_calls());
-    return process.kafka->port({host, kKafkaPort});
+    return process.kafka->kafka_port({host, kKafkaPort});
 }
 
 std::unique_ptr<storage::LongTermStorage> SimNodes::open_storage(Clock& clock, const bool& is_dead,
@@ -448,8 +448,7 @@ Task<Result<void>> SimNodes::serve(std::uint32_t node, Process& process) {
         options.store.ports = {segmentstore::data_port({host, kStorePort})};
         if (options_.serves_kafka) {
             options.store.ports.push_back(open_kafka(process, host, id));
-            options.store.ports.front() =
-                segmentstore::data_port({host, kStorePort}, process.kafka->transaction_steps());
+            options.store.ports.front() = process.kafka->data_port({host, kStorePort});
         }
         if (options_.serves_tables) options.store.table_engine = keyvalue::make_fake_engine();
         if (!whole_logs_) whole_logs_ = std::make_shared<WholeLogs>();

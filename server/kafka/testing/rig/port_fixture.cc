@@ -9,10 +9,9 @@
 #include "controller/access/guard.h"
 #include "controller/server/controller.h"
 #include "proto/controller/kafka_groups.h"
-#include "segmentstore/port/data_port.h"
 #include "segmentstore/port/signed_tokens.h"
+#include "server/broker/broker.h"
 #include "server/frontend/local_calls.h"
-#include "server/kafka/broker.h"
 #include "tests/sim/rpc/sim_rpc.h"
 #include "tests/sim/sim_loops.h"
 
@@ -31,7 +30,7 @@ struct PortRig::Process {
     std::unique_ptr<limits::Limits> limits{};
     server::rest::LocalCalls local_calls{};
     std::unique_ptr<rpc::Rpc> rpc{};
-    std::optional<port::Broker> broker{};
+    std::optional<Broker> broker{};
     std::unique_ptr<segmentstore::SegmentStore> store{};
     std::unique_ptr<controller::Controller> controller{};
 };
@@ -44,7 +43,7 @@ PortRig::PortRig(std::size_t loops, std::uint64_t seed) : world_{seed}, loops_{l
     store_options_.journal.keep_free_bytes = 0;
     store_options_.table_engine = keyvalue::make_fake_engine();
     options_.cluster = [] {
-        return port::ClusterMap{"test", 7, {{7, {"server", kKafkaPort}, "east"}}, std::vector(kContainers, 7)};
+        return topic_service::ClusterMap{"test", 7, {{7, {"server", kKafkaPort}, "east"}}, std::vector(kContainers, 7)};
     };
 }
 
@@ -64,7 +63,7 @@ Task<Result<void>> PortRig::start_process() {
         MR_CO_TRY_VOID(co_await file->write_at(0, as_bytes(limits_)));
         MR_CO_TRY(process.limits, co_await limits::Limits::open(process.runtime, "/limits"));
     }
-    port::Options options = options_;
+    topic_service::Options options = options_;
     options.controller = [&process](rpc::Request request) { return process.local_calls.call(std::move(request)); };
     segmentstore::SegmentStoreOptions store = store_options_;
     controller::ControllerOptions control{.listen = {"server", 9090}, .segment_store = {"server", 12345}};
@@ -84,8 +83,7 @@ Task<Result<void>> PortRig::start_process() {
     }
     process.broker.emplace(process.runtime, std::move(options));
     process.local_calls.add(std::string{proto::kKafkaGroupsMethod}, process.broker->group_calls());
-    store.ports = {segmentstore::data_port({"0.0.0.0", 12345}, process.broker->transaction_steps()),
-                   process.broker->port({"0.0.0.0", kKafkaPort})};
+    store.ports = {process.broker->data_port({"0.0.0.0", 12345}), process.broker->kafka_port({"0.0.0.0", kKafkaPort})};
     store.loops = &process.loops.loops();
     store.limits = process.limits.get();
     store.ask_coordinator = controller::ask_through(process.controller);

@@ -13,8 +13,8 @@
 
 #include "common/metadata/testing/memory_metadata_store.h"
 #include "segmentstore/store/segment_store.h"
-#include "server/kafka/options.h"
 #include "server/kafka/testing/client.h"
+#include "server/topics/options.h"
 #include "tests/sim/world.h"
 
 namespace millrace::kafka {
@@ -77,7 +77,7 @@ protected:
     sim::Node& node_ = world_.add_node("server");
     sim::Node& client_node_ = world_.add_node("client");
     metadata::MemoryMetadataStore metadata_{world_.clock()};
-    port::Options options_;
+    topic_service::Options options_;
     segmentstore::SegmentStoreOptions store_options_;
     std::string limits_;  // the text of the limits file; empty: none
 

@@ -1,0 +1,127 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "segmentstore/groups/queue.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/runtime/mutant.h"
+
+namespace millrace::kafka::groups {
+namespace {
+
+// The decoder refuses a longer range.
+bool may_join(const Mark& mark, std::int64_t first, std::int64_t end) {
+    return mark.state == RecordState::kFinished || end - first <= kWindowRecordsMax;
+}
+
+}  // namespace
+
+void Queue::begin(QueueHead head, std::int64_t start) {
+    remove();
+    replaces_ = true;
+    set_head(std::move(head));
+    put({{0, start, {RecordState::kFinished}}});
+}
+
+void Queue::remove() {
+    const bool replaces = replaces_ || exists();
+    *this = {};
+    replaces_ = replaces;
+}
+
+void Queue::put(const Run& run) {
+    if (next_unfinished(run.first) >= run.end) return;
+    overwrite(run);
+    QueueRange* const last = change_.ranges.empty() ? nullptr : &change_.ranges.back();
+    if (last != nullptr && last->mark == run.mark && run.first >= last->first && run.first <= last->end &&
+        may_join(run.mark, last->first, run.end))
+        last->end = std::max(last->end, run.end);
+    else
+        change_.ranges.push_back(run);
+}
+
+void Queue::overwrite(Run run) {
+    count(run.mark, run.end - run.first);
+    auto next = runs_.lower_bound(run.first);
+    const Run given = run;
+    while (next != runs_.end() && next->second.first <= given.end) {
+        Run& old = next->second;
+        count(old.mark, std::max(old.first, given.first) - std::min(old.end, given.end));
+        const std::int64_t first = std::min(run.first, old.first);
+        const std::int64_t end = std::max(run.end, old.end);
+        if (old.mark == run.mark && old.until == run.until && may_join(run.mark, first, end)) {
+            run.first = first;
+            run.end = end;
+        } else if (old.end == given.first) {
+            ++next;
+            continue;
+        } else {
+            if (old.first < given.first)
+                runs_.emplace_hint(next, given.first, Run{{old.first, given.first, old.mark}, old.until});
+            old.first = given.end;
+            if (old.end > given.end) break;
+        }
+        next = runs_.erase(next);
+    }
+    runs_.emplace_hint(next, run.end, run);
+}
+
+void Queue::count(const Mark& mark, std::int64_t records) {
+    if (is_dying(mark.state)) dying_ += records;
+    if (mark.state == RecordState::kPaused) paused_ += records;
+    if (mark.state != RecordState::kLocked || records == 0) return;
+    locked_[static_cast<std::size_t>(mark.order)] += records;
+    if ((held_[mark.holder] += records) == 0) held_.erase(mark.holder);
+}
+
+Mark Queue::mark_at(std::int64_t offset) const {
+    if (runs_.empty() || runs_.rbegin()->first <= offset) return {};
+    const Run& run = runs_.upper_bound(offset)->second;
+    return run.first <= offset ? run.mark : Mark{};
+}
+
+std::vector<Queue::Run> Queue::runs(std::int64_t first, std::int64_t end) const {
+    std::vector<Run> found;
+    for (auto one = runs_.upper_bound(first); first < end && one != runs_.end() && one->second.first < end; ++one) {
+        const Run& run = one->second;
+        found.push_back({{std::max(run.first, first), std::min(run.end, end), run.mark}, run.until});
+    }
+    return found;
+}
+
+std::int64_t Queue::next_unfinished(std::int64_t from) const {
+    const auto one = runs_.upper_bound(from);
+    return one != runs_.end() && one->second.first <= from && one->second.mark.state == RecordState::kFinished
+               ? one->first
+               : from;
+}
+
+std::size_t Queue::weight() const {
+    return exists() ? kQueueWeight + head_->topic.size() + head_->partition.size() + runs_.size() * kRunWeight : 0;
+}
+
+Change Queue::take_change() {
+    return {.replaces = std::exchange(replaces_, false), .queue = std::exchange(change_, {})};
+}
+
+Change Queue::whole() const {
+    Change change{.replaces = exists(), .queue = {head_}};
+    for (const auto& [end, run] : runs_) change.queue.ranges.push_back(run);
+    return change;
+}
+
+void Queue::apply(const Change& change) {
+    const std::optional<QueueHead>& head = change.queue.head;
+    // After an accepted loss, the replacing change of a reset may be missing.
+    const bool is_other = head && head_ && head->recoveries == head_->recoveries &&
+                          (head->nonce != head_->nonce || head->reset != head_->reset);
+    if (change.replaces || is_other) *this = {};
+    if (head) head_ = head;
+    for (QueueRange range : change.queue.ranges) {
+        if (range.mark.state == RecordState::kLocked && MR_MUTANT("queues.new_owner_frees_locks"))
+            range.mark = {RecordState::kWaiting, range.mark.deliveries};
+        if (exists()) overwrite({range});
+    }
+}
+
+}  // namespace millrace::kafka::groups

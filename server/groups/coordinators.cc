@@ -1,0 +1,214 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/groups/coordinators.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "proto/controller/controller.pb.h"
+#include "proto/controller/methods.h"
+
+namespace millrace::kafka::group_service {
+namespace {
+
+// Most loads take milliseconds, and a client that is told to retry pauses for longer.
+constexpr std::chrono::seconds kGroupLoadLimit{2};
+// For the parts of a transaction. Clients then repeat the request.
+constexpr std::chrono::seconds kTransactionWaitLimit{5};
+
+}  // namespace
+
+std::shared_ptr<groups::Coordinator> coordinator_of(Loop& loop, const ContainerHandle& container) {
+    std::shared_ptr<groups::Coordinator>& slot = loop.coordinators[container->id()];
+    if (!slot) {
+        const Options& options = loop.shared.options;
+        slot = groups::Coordinator::start(
+            loop.runtime, container, loop.shard.credits(), loop.shared.group_budget,
+            {options.group_delay, options.offset_retention, options.session_min, options.session_max}, loop.messenger);
+    }
+    return slot;
+}
+
+std::string escaped_group_id(std::string_view id) {
+    std::string text;
+    for (const char c : id) {
+        if (c > ' ' && c <= '~' && auth::kEscapedInIds.find(c) == std::string_view::npos)
+            text += c;
+        else
+            text += "%" + to_hex(as_bytes({&c, 1}));
+    }
+    return text;
+}
+
+std::string group_resource(std::string_view scope, std::string_view id) {
+    return auth::reader_group_resource(scope, escaped_group_id(id));
+}
+
+bool may_read_topic(const Caller& caller, const std::string& scope, const std::string& topic) {
+    return !caller.identity || caller.may(Permission::kRead, auth::stream_resource(scope, stream_of_topic(topic)));
+}
+
+bool may_share(const Caller& caller, const groups::GroupKey& key, const groups::Group& group) {
+    const auto may_read = [&](const auto& one) { return may_read_topic(caller, key.scope, one.second.name); };
+    return !caller.identity || caller.may(Permission::kReadUpdate, group_resource(key.scope, key.id)) ||
+           (std::ranges::all_of(group.offsets(), may_read) && std::ranges::all_of(group.starts(), may_read));
+}
+
+std::string id_resource(const std::string& scope, const std::string& id) {
+    return auth::transactional_id_resource(scope, escaped_group_id(id));
+}
+
+// Otherwise an id belongs to the first writer that uses it, because older users files have no rules for ids.
+bool only_rules_count(const Caller& caller, const std::string& scope, const std::string& id) {
+    return caller.identity && caller.identity->user &&
+           auth::has_rules_for_id(caller.identity->user->rules, scope, escaped_group_id(id));
+}
+
+bool may_see_id(const Caller& caller, const std::string& scope, const std::string& id, const std::string& owner) {
+    if (only_rules_count(caller, scope, id)) return caller.may(Permission::kRead, id_resource(scope, id));
+    return caller.name() == owner || caller.may(Permission::kReadUpdate, id_resource(scope, id)) ||
+           caller.may(Permission::kReadUpdate, auth::scope_resource(scope));
+}
+
+// The message must not name the topics.
+std::string why_not_shared(const Caller& caller, const groups::GroupKey& key) {
+    return "user '" + std::string{caller.name()} + "' needs READ on every topic of the group, or READ_UPDATE on " +
+           group_resource(key.scope, key.id);
+}
+
+Task<Failure> settle_group(Visit& visit, ContainerHandle container, container::Dependency on) {
+    Failure failure = co_await visit.settle(container, on, Deadline::after(visit.clock(), kGroupWaitLimit));
+    if (container->stopped() && failure) co_return Failure{Code::kNotCoordinator};
+    if (failure) failure.code = Code::kCoordinatorNotAvailable;
+    co_return failure;
+}
+
+Task<Failure> ask_coordinator(Visit& visit, ContainerId place, RequestKind kind, std::size_t bytes, Ask ask) {
+    Loop& loop = visit.loop();
+    if (adds_to_log(kind) && !allows(loop.shard.commons().options.level(), feature::kTopics)) {
+        co_return Failure{Code::kCoordinatorNotAvailable,
+                          "the cluster's feature level has no Kafka groups; run 'millrace cluster finish-upgrade'"};
+    }
+    const Deadline deadline = Deadline::after(visit.clock(), kGroupWaitLimit);
+    const ContainerHandle container = co_await visit.enter(place, deadline);
+    if (!container || container->stopped()) co_return Failure{Code::kNotCoordinator};
+    const std::shared_ptr<groups::Coordinator> coordinator = coordinator_of(loop, container);
+    co_await coordinator->wait_until_loaded(visit.clock().now() + kGroupLoadLimit);
+    if (coordinator->is_stopped()) co_return Failure{Code::kNotCoordinator};
+    if (const auto& trouble = coordinator->trouble()) {
+        co_return Failure{Code::kCoordinatorNotAvailable,
+                          "the groups of container " + to_string(place) + " do not load: " + trouble->detail()};
+    }
+    if (!coordinator->is_loaded()) co_return Failure{Code::kCoordinatorLoadInProgress};
+
+    Failure failure{Code::kCoordinatorNotAvailable};
+    container::Dependency depends_on;
+    visit.when_ready(kind, place, bytes, [&](const ContainerHandle& ready) {
+        if (ready != container || coordinator->is_stopped()) {
+            failure = {Code::kNotCoordinator};
+        } else if (adds_to_log(kind) && container->refusal()) {
+            failure.message = "the disk is full, so groups can neither commit nor rebalance; free some space";
+        } else {
+            failure = {};
+            depends_on = ask(*coordinator);
+        }
+    });
+    co_await visit.finish_held(deadline);
+    if (failure) co_return failure;
+    co_return co_await settle_group(visit, container, depends_on);
+}
+
+Task<Failure> visit_loop_groups(Visit& visit, std::string scope, GroupVisitor visitor) {
+    return ask_loop_coordinators(visit, [=](groups::Coordinator& one) { return one.visit(scope, visitor); });
+}
+
+Task<Failure> ask_loop_coordinators(Visit& visit, Ask ask) {
+    Loop& loop = visit.loop();
+    Failure first;
+    for (std::uint32_t number = 0; number < loop.shard.containers().size(); ++number) {
+        const ContainerId place{number};
+        if (&loop.home_of(place) != &loop) continue;
+        const ContainerHandle container = visit.find(place);
+        if (!container && loop.shard.containers().is_opening(place) && !first)
+            first = {Code::kCoordinatorLoadInProgress};
+        if (!container || (!container->find(groups::kGroupSegment) && !loop.coordinators.contains(place))) continue;
+        Failure failure = co_await ask_coordinator(visit, place, RequestKind::kOther, 0, ask);
+        if (failure.code == Code::kNotCoordinator) failure.code = Code::kCoordinatorLoadInProgress;
+        if (!first) first = std::move(failure);
+    }
+    co_return first;
+}
+
+Task<Failure> run_on_id(Visit& visit, groups::GroupKey key, RequestKind kind, IdStep step,
+                        std::optional<std::string> creator) {
+    const ContainerId place = groups::container_of_group(key, visit.loop().shard.containers().size());
+    const Deadline deadline = Deadline::after(visit.clock(), kTransactionWaitLimit);
+    for (bool proven = false;; proven = true) {
+        std::shared_ptr<groups::Coordinator> coordinator;
+        std::uint64_t seen = 0;
+        Code code = Code::kNone;
+        const Failure failure = co_await ask_coordinator(visit, place, kind, 0, [&](groups::Coordinator& one) {
+            coordinator = one.shared_from_this();
+            if (creator) one.make_room(key, *creator);
+            const container::Dependency on = one.run_id(
+                key, proven,
+                [&](groups::TransactionalId& id, const groups::Context& context) { code = step(id, context); });
+            seen = one.news_of(key);
+            return on;
+        });
+        if (failure) co_return failure;
+        if (code != Code::kConcurrentTransactions || deadline.passed(visit.clock())) co_return Failure{code};
+        co_await coordinator->wait_for_news(key, seen, deadline.when());
+        if (visit.is_cancelled()) co_return Failure{code};
+    }
+}
+
+Result<void> check_share_level(const Shared& shared) {
+    if (shared.loops.empty()) return Error{ErrorCode::kUnavailable, "the server is starting; try again"};
+    const std::uint32_t level = shared.loops.front()->shard.commons().options.level();
+    if (allows(level, feature::kShareGroups)) return ok();
+    // A node has such a level until it has read the cluster's, and consumers give up after a definite refusal.
+    if (!allows(level, feature::kTopics))
+        return Error{ErrorCode::kUnavailable,
+                     "the node is starting, or the cluster needs 'millrace cluster finish-upgrade'"};
+    return Error{ErrorCode::kUnsupported,
+                 "the cluster's feature level has only classic groups without settings. Upgrade all nodes, and then "
+                 "run 'millrace cluster finish-upgrade'"};
+}
+
+Task<bool> is_missing_scope(Shared& shared, std::string scope) {
+    namespace pravega = io::pravega::controller::stream::api::grpc::v1;
+    if (scope == shared.options.scope) co_return false;
+    pravega::ScopeInfo request;
+    request.set_scope(scope);
+    const std::string method = proto::controller_method("checkScopeExists");
+    const auto reply = co_await shared.control.call<pravega::ExistsResponse>(
+        method, request.SerializeAsString(), Deadline::after(shared.main.clock, std::chrono::seconds{2}));
+    co_return reply && !reply->exists();
+}
+
+Failure group_failure(Code code, const std::string& id, const std::string& why) {
+    const auto with = [&](const char* cause) { return Failure{code, "group " + escaped_group_id(id) + ": " + cause}; };
+    if (!why.empty()) return with(why.c_str());
+    switch (code) {
+        case Code::kGroupMaxSizeReached:
+        case Code::kInvalidCommitOffsetSize:
+        case Code::kUnknownServerError:
+            return with(
+                "it has reached 4,096 members or its limit on memory, or its scope or node has; delete unused groups, "
+                "or raise kafka-memory-bytes");
+        case Code::kInvalidSessionTimeout:
+            return with(
+                "session.timeout.ms must lie between the server's kafka-session-min-seconds and "
+                "kafka-session-max-seconds, by default 6 seconds and 30 minutes");
+        case Code::kInconsistentGroupProtocol:
+            return with("the client has no protocol or assignor in common with the members; use another group.id");
+        case Code::kUnreleasedInstanceId:
+            return with("another client has this group.instance.id; stop it, or wait until its session has ended");
+        case Code::kFencedInstanceId:
+            return with("a newer client has taken over this group.instance.id");
+        default:
+            return {code};
+    }
+}
+
+}  // namespace millrace::kafka::group_service

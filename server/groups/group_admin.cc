@@ -1,0 +1,318 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/groups/group_admin.h"
+
+#include <algorithm>
+#include <functional>
+#include <map>
+#include <set>
+#include <utility>
+
+#include "common/runtime/at_once.h"
+#include "common/telemetry/audit.h"
+#include "proto/controller/kafka_groups.h"
+#include "server/frontend/kafka_pages.h"
+
+namespace millrace::kafka::group_service {
+namespace {
+
+constexpr std::chrono::seconds kNodeReadLimit{8};
+constexpr std::chrono::seconds kNodeWorkLimit{30};
+
+bool may_see(const Caller& caller, const records::KafkaGroup& group) {
+    if (!caller.identity) return true;
+    const Permission own = caller.identity->permission_on(group_resource(group.scope(), group.id()));
+    return own == Permission::kReadUpdate ||
+           (own == Permission::kRead && std::ranges::all_of(group.topics(), [&](const auto& topic) {
+                return topic.id() == 0 || may_read_topic(caller, group.scope(), topic.name());
+            }));
+}
+
+// The group's total lag stays.
+void hide_unreadable_topics(const Caller& caller, records::KafkaGroups& reply) {
+    for (records::KafkaGroup& group : *reply.mutable_groups()) {
+        auto& topics = *group.mutable_topics();
+        const auto is_hidden = [&](const auto& one) { return !may_read_topic(caller, group.scope(), one.name()); };
+        topics.erase(std::remove_if(topics.begin(), topics.end(), is_hidden), topics.end());
+    }
+}
+
+void hide_unreadable_parts(const Caller& caller, records::KafkaTransaction& transaction) {
+    const auto hide = [](auto& names, const auto& is_readable) {
+        names.erase(std::remove_if(names.begin(), names.end(), std::not_fn(is_readable)), names.end());
+    };
+    hide(*transaction.mutable_partitions(), [&](const std::string& partition) {
+        return may_read_topic(caller, transaction.scope(), partition.substr(0, partition.rfind('-')));
+    });
+    hide(*transaction.mutable_groups(),
+         [&](const std::string& id) { return caller.may(Permission::kRead, group_resource(transaction.scope(), id)); });
+}
+
+}  // namespace
+
+Error refuse_group_call(const Caller& caller, const std::string& resource, std::string why) {
+    const std::string object = caller.scope + (resource.empty() ? "" : "/" + resource.substr(resource.rfind(':') + 1));
+    audit::refused({.user = std::string{caller.name()},
+                    .peer = caller.credentials.peer,
+                    .action = "kafkaGroups",
+                    .object = object},
+                   why);
+    return {ErrorCode::kPermissionDenied, std::move(why)};
+}
+
+Result<void> need_for_group_call(const Caller& caller, Permission permission, const std::string& resource) {
+    if (caller.may(permission, resource)) return ok();
+    return refuse_group_call(caller, resource,
+                             "user '" + std::string{caller.name()} + "' needs " +
+                                 std::string{auth::permission_name(permission)} + " on " + resource);
+}
+
+Task<Result<std::string>> GroupAdmin::handle(rpc::Request call) {
+    Caller caller{"", {call.metadata["authorization"], call.certificate_name, call.peer, call.certificate_is_own}};
+    if (auth::Authenticator* const authenticator = shared_.options.authenticator) {
+        MR_CO_TRY(caller.identity, co_await authenticator->authenticate(caller.credentials));
+    }
+    Request request;
+    if (!request.ParseFromString(call.body) || !Request::Action_IsValid(request.action()) ||
+        !Request::Place_IsValid(request.to()))
+        co_return Error{ErrorCode::kInvalidArgument, "the request is not a KafkaGroupsRequest"};
+    const bool lists = server::is_paged(request) || request.action() == Request::FIND_UNENDED;
+    const bool asks_partitions = request.action() == Request::FIND_ENDS || request.action() == Request::QUEUES ||
+                                 request.action() == Request::REFRESH_QUEUES;
+    if (!(lists || asks_partitions) || !request.scope().empty())
+        MR_CO_TRY_VOID(check_user_name("scope", request.scope()));
+    if (!server::is_paged(request) && request.group().size() > groups::kGroupIdBytesMax)
+        co_return Error{ErrorCode::kInvalidArgument, "a Kafka group's id has at most 1,024 bytes"};
+    caller.scope = request.scope();
+    const bool is_internal = request.forwarded() || asks_partitions || request.action() == Request::TERMS ||
+                             request.action() == Request::FIND_TIME || request.action() == Request::FIND_UNENDED;
+    if (is_internal && caller.identity && !caller.identity->node)
+        co_return refuse_group_call(caller, "", "only a node may forward a call");
+    const auto serve = request.action() == Request::LIST_TRANSACTIONS   ? &GroupAdmin::list_transactions
+                       : request.action() == Request::ABORT_TRANSACTION ? &GroupAdmin::abort_transaction
+                       : lists                                          ? &GroupAdmin::list
+                                                                        : &GroupAdmin::serve_group;
+    auto answer = co_await (is_internal ? local_.answer(request) : (this->*serve)(caller, request));
+    // Clients take that code for a server without a Kafka port.
+    if (!answer && answer.error().is(ErrorCode::kUnsupported))
+        co_return Error{ErrorCode::kFailedPrecondition, answer.error().detail()};
+    MR_CO_TRY(records::KafkaGroups reply, std::move(answer));
+    hide_unreadable_topics(caller, reply);
+    if (server::is_paged(request)) server::keep_page(reply, request);
+    co_return reply.SerializeAsString();
+}
+
+GroupAdmin::Answer GroupAdmin::ask_node(const ClusterMap& cluster, const ClusterMap::Node& node, Request request) {
+    if (node.id == cluster.self) co_return co_await local_.answer(std::move(request));
+    request.set_forwarded(true);
+    const bool only_shows = request.action() == Request::TERMS || request.action() == Request::QUEUES ||
+                            request.action() == Request::LIST || request.action() == Request::DESCRIBE ||
+                            request.action() == Request::LIST_TRANSACTIONS || request.action() == Request::FIND_UNENDED;
+    const std::unique_ptr<rpc::Channel> channel = shared_.options.channel(node.controller);
+    Result<std::string> bytes =
+        co_await channel->call(std::string{proto::kKafkaGroupsMethod}, request.SerializeAsString(),
+                               Deadline::after(shared_.main.clock, only_shows ? kNodeReadLimit : kNodeWorkLimit));
+    co_await channel->close();
+    records::KafkaGroups reply;
+    if (bytes && reply.ParseFromString(*bytes)) co_return reply;
+    if (bytes) co_return Error{ErrorCode::kInternal, "another node's reply is malformed", Fate::kUnknown};
+    const Error& error = bytes.error();
+    if (error.is(ErrorCode::kNotFound) || error.is(ErrorCode::kAlreadyExists) ||
+        error.is(ErrorCode::kFailedPrecondition))
+        co_return error;
+    // The other errors are not the user's fault.
+    co_return Error{ErrorCode::kUnavailable, "node " + std::to_string(node.id) + ": " + error.detail(), error.fate()};
+}
+
+GroupAdmin::Answer GroupAdmin::ask_owner(Request request) {
+    const ClusterMap cluster = shared_.options.cluster();
+    const ContainerId place = groups::container_of_group({request.scope(), request.group()},
+                                                         static_cast<std::uint32_t>(cluster.servers.size()));
+    if (const ClusterMap::Node* const node = cluster.server_of(place.number()))
+        co_return co_await ask_node(cluster, *node, std::move(request));
+    co_return Error{ErrorCode::kUnavailable, "no node with a Kafka port serves container " + to_string(place) +
+                                                 ", which has the Kafka group; try again"};
+}
+
+Task<records::KafkaGroups> GroupAdmin::ask_all(Request request) {
+    const ClusterMap cluster = shared_.options.cluster();
+    records::KafkaGroups all;
+    const auto ask = [&](std::size_t index) -> Task<Result<void>> {
+        const auto ask_once = [&](Request one) { return ask_node(cluster, cluster.nodes[index], std::move(one)); };
+        const Result<records::KafkaGroups> reply =
+            co_await (server::is_paged(request) ? server::ask_all_pages(request, ask_once) : ask_once(request));
+        if (reply)
+            all.MergeFrom(*reply);
+        else
+            all.add_troubles(reply.error().detail());
+        co_return ok();
+    };
+    (void)co_await for_each_at_once(shared_.main.executor, cluster.nodes.size(), ask);
+    for (std::uint32_t container = 0; container < cluster.servers.size() && all.troubles().empty(); ++container) {
+        if (cluster.server_of(container) == nullptr)
+            all.add_troubles("no node with a Kafka port serves container " + std::to_string(container) + " now");
+    }
+    co_return all;
+}
+
+GroupAdmin::Answer GroupAdmin::list(const Caller& caller, Request request) {
+    records::KafkaGroups all = co_await ask_all(request);
+    auto& found = *all.mutable_groups();
+    found.erase(std::remove_if(found.begin(), found.end(), [&](const auto& one) { return !may_see(caller, one); }),
+                found.end());
+    // Only this page needs statuses. They enlarge it, so handle() cuts it again.
+    server::keep_page(all, request);
+    co_await local_.queues().add_statuses(all, false);
+    co_return all;
+}
+
+GroupAdmin::Answer GroupAdmin::list_transactions(const Caller& caller, Request request) {
+    records::KafkaGroups all = co_await ask_all(std::move(request));
+    for (records::KafkaTransaction& one : std::exchange(*all.mutable_transactions(), {})) {
+        if (!may_see_id(caller, one.scope(), one.id(), one.user())) continue;
+        hide_unreadable_parts(caller, one);
+        all.add_transactions()->Swap(&one);
+    }
+    co_return all;
+}
+
+// The owner itself aborts by starting its producer again.
+GroupAdmin::Answer GroupAdmin::abort_transaction(const Caller& caller, Request request) {
+    const std::string object = request.scope() + "/" + escaped_group_id(request.group());
+    const audit::Entry entry{std::string{caller.name()}, caller.credentials.peer, "abortKafkaTransaction", object};
+    const std::string scope = auth::scope_resource(request.scope());
+    const std::string id = auth::transactional_id_resource(request.scope(), escaped_group_id(request.group()));
+    const bool is_ruled =
+        caller.identity && caller.identity->user &&
+        auth::has_rules_for_id(caller.identity->user->rules, request.scope(), escaped_group_id(request.group()));
+    if ((is_ruled || !caller.may(Permission::kReadUpdate, scope)) && !caller.may(Permission::kReadUpdate, id)) {
+        const std::string why =
+            "user '" + entry.user + "' needs READ_UPDATE on " + (is_ruled ? "" : scope + " or on ") + id;
+        audit::refused(entry, why);
+        co_return Error{ErrorCode::kPermissionDenied, why};
+    }
+    co_return co_await audit::change(entry, ask_owner(std::move(request)));
+}
+
+Task<Result<void>> GroupAdmin::locate(Request& request) {
+    const Deadline deadline = Deadline::after(shared_.main.clock, kNodeWorkLimit);
+    records::KafkaGroups timed;
+    if (request.to() == Request::TIME) {
+        Request search = request;
+        search.set_action(Request::FIND_TIME);
+        search.set_time_ms(std::max<std::int64_t>(request.time_ms(), 0));
+        timed = co_await ask_all(std::move(search));
+    }
+    std::map<groups::PartitionKey, std::int64_t> at_time;
+    for (const records::KafkaGroup& part : timed.groups()) {
+        for (const auto& topic : part.topics()) {
+            for (const auto& one : topic.partitions()) at_time[{topic.id(), one.index()}] = one.offset();
+        }
+    }
+    for (auto& topic : *request.mutable_topics()) {
+        MR_CO_TRY(const records::Topic found, co_await local_.describe_topic(request.scope(), topic.name(), deadline));
+        topic.set_id(found.id());
+        for (std::int32_t index = 0; index < found.partitions_size(); ++index) {
+            auto& one = *topic.add_partitions();
+            one.set_index(index);
+            one.set_offset(request.to() == Request::HEAD ? found.partitions(index).start_offset()
+                           : request.to() == Request::TAIL
+                               ? found.partitions(index).end_offset()
+                               : at_time.try_emplace({found.id(), index}, -1).first->second);
+            if (one.offset() >= 0) continue;
+            co_return Error{ErrorCode::kUnavailable, "partition " + std::to_string(index) + " of topic " +
+                                                         topic.name() +
+                                                         " does not answer, so the group stays as it is; try again"};
+        }
+    }
+    co_return ok();
+}
+
+GroupAdmin::Answer GroupAdmin::serve_group(const Caller& caller, Request request) {
+    const Request::Action action = request.action();
+    const std::string resource = group_resource(request.scope(), request.group());
+    const bool only_shows = action == Request::DESCRIBE || action == Request::TERMS;
+    const bool configures = action == Request::CONFIGURE || action == Request::CREATE_SHARE;
+    const bool moves = action == Request::RESET || action == Request::CREATE_SHARE;
+    MR_CO_TRY_VOID(
+        need_for_group_call(caller, only_shows ? Permission::kRead : shared_.options.to_use_groups, resource));
+    const bool needs_terms = configures || action == Request::TERMS;
+    if (needs_terms) MR_CO_TRY_VOID(check_share_level(shared_));
+    if (action == Request::COPY) {
+        for (const auto& topic : request.topics()) {
+            MR_CO_TRY_VOID(check_topic_name(topic.name()));
+            MR_CO_TRY_VOID(need_for_group_call(caller, Permission::kReadUpdate,
+                                               auth::stream_resource(request.scope(), stream_of_topic(topic.name()))));
+        }
+        if (caller.may(Permission::kReadUpdate, resource)) co_return co_await copy_offsets(std::move(request));
+    }
+    std::set<std::string> topics;
+    for (const auto& topic : request.topics()) topics.insert(topic.name());
+    auto given = std::exchange(*request.mutable_topics(), {});
+    request.set_action(needs_terms ? Request::TERMS : Request::DESCRIBE);
+    Result<records::KafkaGroups> before = co_await ask_owner(request);
+    // A copy, or a reset that names its topics, prepares a new group.
+    const bool may_create = action == Request::COPY || (action == Request::RESET && !topics.empty());
+    const bool creates = may_create && !before && before.error().is(ErrorCode::kNotFound);
+    if (!before && !creates) co_return before;
+    const records::KafkaGroup group = before && !before->groups().empty() ? before->groups(0) : records::KafkaGroup{};
+    if (!group.scope().empty() && !may_see(caller, group))
+        co_return refuse_group_call(caller, resource, why_not_shared(caller, {request.scope(), request.group()}));
+    if (action == Request::DESCRIBE) co_await local_.queues().add_statuses(*before, true);
+    if (only_shows) co_return before;
+
+    request.set_action(action);
+    if (action == Request::COPY) {
+        *request.mutable_topics() = std::move(given);
+        co_return co_await copy_offsets(std::move(request));
+    }
+    std::string detail;
+    if (moves) {
+        detail = Request::Place_Name(request.to());
+        if (request.to() == Request::TIME) detail += " " + std::to_string(request.time_ms());
+        if (topics.empty()) {
+            for (const auto& topic : group.topics()) {
+                // The message must not name the topic.
+                if (!may_read_topic(caller, request.scope(), topic.name()))
+                    co_return refuse_group_call(
+                        caller, resource,
+                        "user '" + std::string{caller.name()} +
+                            "' needs READ on every topic of the group, or must name the topics to move");
+                topics.insert(topic.name());
+            }
+        }
+        if (topics.empty())
+            co_return Error{ErrorCode::kFailedPrecondition, "the Kafka group has no offsets; name its topics"};
+        for (const std::string& name : topics) {
+            MR_CO_TRY_VOID(check_topic_name(name));
+            MR_CO_TRY_VOID(need_for_group_call(caller, Permission::kRead,
+                                               auth::stream_resource(request.scope(), stream_of_topic(name))));
+            request.add_topics()->set_name(name);
+            detail += " " + name;
+        }
+        MR_CO_TRY_VOID(co_await locate(request));
+    }
+    if (configures) {
+        MR_CO_TRY_VOID(co_await check_settings(caller, request, group));
+        for (const auto& [name, value] : groups::GroupSettings{request.settings().begin(), request.settings().end()})
+            detail.append(detail.empty() ? "" : " ").append(name).append("=").append(value);
+    }
+    const audit::Entry entry{.user = std::string{caller.name()},
+                             .peer = caller.credentials.peer,
+                             .action = action == Request::RESET          ? "resetKafkaGroup"
+                                       : action == Request::CREATE_SHARE ? "createShareGroup"
+                                       : action == Request::CONFIGURE    ? "configureKafkaGroup"
+                                                                         : "deleteKafkaGroup",
+                             .object = request.scope() + "/" + escaped_group_id(request.group()),
+                             .detail = detail};
+    const bool changes = action != Request::CONFIGURE || (!request.only_checks() && !request.settings().empty());
+    MR_CO_TRY(records::KafkaGroups reply,
+              co_await (changes ? audit::change(entry, ask_owner(request)) : ask_owner(request)));
+    if (group.nonce() == 0 && action != Request::CREATE_SHARE) co_return reply;
+    const Result<void> known = co_await refresh_queues(request.scope(), request.group());
+    // A node that has missed this finds out by itself. The caller can repeat only these two actions.
+    if (!known && (action == Request::RESET || action == Request::CONFIGURE)) co_return known.error();
+    co_await local_.queues().add_statuses(reply, true);
+    co_return reply;
+}
+
+}  // namespace millrace::kafka::group_service

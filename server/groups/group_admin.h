@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Serves the call kafkaGroups on the controller's port, for the command line and the REST API. The node that gets the
+// call checks the user's permissions, which depend on the group's topics, and asks the coordinators as a node.
+// Thread rule: the main loop. Lifetime: the arguments outlive it, and it outlives its calls.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "server/groups/local_groups.h"
+
+namespace millrace::kafka::group_service {
+
+class GroupAdmin {
+public:
+    using Request = records::KafkaGroupsRequest;
+    using Answer = Task<Result<records::KafkaGroups>>;
+
+    GroupAdmin(Shared& shared, LocalGroups& local) : shared_{shared}, local_{local} {}
+
+    Task<Result<std::string>> handle(rpc::Request request);
+    // Joins the answers of all nodes. A failure becomes a trouble.
+    Task<records::KafkaGroups> ask_all(records::KafkaGroupsRequest request);
+    // Asks the group's coordinator, and checks no permission.
+    Answer ask_owner(Request request);
+    // Performs an action on one group, if the caller may.
+    Answer serve_group(const Caller& caller, Request request);
+    // Finds where a share group with these settings would begin in these topics.
+    Task<Result<groups::Starts>> find_starts(std::string scope, std::vector<std::string> names,
+                                             groups::ShareSettings settings);
+    // Returns once the group's queues on all nodes follow its present terms. Errors: kUnavailable.
+    Task<Result<void>> refresh_queues(std::string scope, std::string group);
+
+private:
+    Answer ask_node(const ClusterMap& cluster, const ClusterMap::Node& node, Request request);
+    Answer list(const Caller& caller, Request request);
+    Answer copy_offsets(Request request);
+    Answer list_transactions(const Caller& caller, Request request);
+    Answer abort_transaction(const Caller& caller, Request request);
+    // Checks the values and the permissions, and leaves only the settings that change.
+    Task<Result<void>> check_settings(const Caller& caller, Request& request, const records::KafkaGroup& group);
+    // Fills in the offsets of the request's topics.
+    Task<Result<void>> locate(Request& request);
+
+    Shared& shared_;
+    LocalGroups& local_;
+};
+
+// Both write a refusal to the audit log. `resource` is empty if the call concerns no single group or topic.
+Error refuse_group_call(const Caller& caller, const std::string& resource, std::string why);
+Result<void> need_for_group_call(const Caller& caller, Permission permission, const std::string& resource);
+
+}  // namespace millrace::kafka::group_service

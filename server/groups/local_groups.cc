@@ -1,0 +1,451 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/groups/local_groups.h"
+
+#include <algorithm>
+#include <map>
+#include <utility>
+
+#include "common/base/transient.h"
+#include "common/kafka/messages/codec.h"
+#include "common/runtime/at_once.h"
+#include "common/runtime/crossing.h"
+#include "proto/controller/topic_calls.h"
+#include "server/groups/topic_ends.h"
+
+namespace millrace::kafka::group_service {
+namespace {
+
+using GroupsRequest = records::KafkaGroupsRequest;
+
+// A person gets an unknown lag rather than a long wait.
+constexpr std::chrono::seconds kLagLimit{3};
+constexpr std::chrono::seconds kSweepLagLimit{15};
+// With many groups, a pause lasts this many times as long as the sweep before it.
+constexpr int kPausePerSweep = 10;
+constexpr std::chrono::minutes kSweepPauseMax{2};
+
+void publish_group_lags(const std::vector<std::pair<telemetry::Labels, double>>& series) {
+    telemetry::replace_gauges(
+        "millrace_groups_lag_records",
+        "Records behind the committed offsets of a Kafka group that this node coordinates; all but "
+        "the 1,000 largest lags count as `other`",
+        series);
+}
+
+telemetry::Gauge& group_memory() {
+    return telemetry::gauge("millrace_kafka_groups_memory_bytes", "Estimated memory of the Kafka groups on this node");
+}
+
+records::KafkaGroup::Partition& add_partition(records::KafkaGroup::Topic& topic, std::int32_t index,
+                                              std::int64_t offset) {
+    auto& partition = *topic.add_partitions();
+    partition.set_index(index);
+    partition.set_offset(offset);
+    partition.set_end(-1);
+    partition.set_lag(-1);
+    return partition;
+}
+
+records::KafkaGroup to_summary(const groups::GroupKey& key, const groups::Group& group) {
+    const groups::Head head = group.head();
+    records::KafkaGroup record;
+    record.set_scope(key.scope);
+    record.set_id(key.id);
+    record.set_state(std::string{group.state()});
+    record.set_type(std::string{to_string(group.type())});
+    if (group.type() == groups::GroupType::kShare) record.set_nonce(group.roster().head().nonce);
+    record.set_protocol_type(head.protocol_type);
+    record.set_protocol(head.protocol);
+    record.set_member_count(static_cast<std::int32_t>(group.size()));
+    return record;
+}
+
+records::KafkaGroup::Topic& add_named(records::KafkaGroup& record, std::uint64_t id, const std::string& name) {
+    auto& topic = *record.add_topics();
+    topic.set_name(name);
+    topic.set_id(id);
+    return topic;
+}
+
+records::KafkaGroup to_terms(const groups::GroupKey& key, const groups::Group& group) {
+    records::KafkaGroup record = to_summary(key, group);
+    record.mutable_settings()->insert(group.settings().begin(), group.settings().end());
+    for (const auto& [id, starts] : group.starts()) {
+        auto& topic = add_named(record, id, starts.name);
+        for (const auto& [index, reset] : starts.partitions)
+            add_partition(topic, index, reset.offset).set_reset(reset.number);
+    }
+    return record;
+}
+
+// The caller passes a copy of the group, because a refusal may come halfway.
+groups::Refusal change_group(groups::Group& group, const GroupsRequest& request, const groups::Context& context) {
+    if (request.action() != GroupsRequest::RESET) {
+        const groups::Refusal refusal =
+            group.configure({request.settings().begin(), request.settings().end()}, context);
+        if (refusal || request.action() == GroupsRequest::CONFIGURE) return refusal;
+    }
+    if (request.action() == GroupsRequest::CREATE_SHARE || group.type() == groups::GroupType::kShare)
+        return group.reset_starts(to_starts(request.topics()), context);
+    std::vector<groups::OffsetEdit> edits;
+    for (const auto& topic : request.topics()) {
+        for (const auto& one : topic.partitions()) {
+            if (one.index() >= 0) edits.push_back({topic.name(), {topic.id(), one.index()}, {one.offset()}});
+        }
+    }
+    if (group.commit({}, edits, context) != Code::kNone) return {Code::kNonEmptyGroup};
+    for (const groups::OffsetEdit& edit : edits) {
+        if (edit.code != Code::kNone) return {edit.code};
+    }
+    return {edits.empty() && !group.exists() ? Code::kGroupIdNotFound : Code::kNone};
+}
+
+records::KafkaGroup to_record(const groups::GroupKey& key, const groups::Group& group) {
+    const groups::Head head = group.head();
+    records::KafkaGroup record = to_terms(key, group);
+    std::map<std::string, std::map<std::int32_t, std::string>> readers;
+    const DescribeGroupsResponse::Group described = group.describe();
+    for (const auto& member : described.members) {
+        auto& one = *record.add_members();
+        one.set_id(member.member_id);
+        one.set_instance(member.group_instance_id.value_or(""));
+        one.set_client_id(member.client_id);
+        one.set_host(member.client_host.substr(member.client_host.starts_with('/') ? 1 : 0));
+        const auto share = decode_consumer_data<ConsumerAssignment>(member.member_assignment);
+        if (!share || head.protocol_type != groups::kConsumerType) continue;
+        for (const TopicPartitions& topic : share->assigned_partitions) {
+            if (!check_topic_name(topic.topic)) continue;
+            for (const std::int32_t index : topic.partitions) {
+                if (index >= 0 && index < kMaxPartitions) readers[topic.topic][index] = member.member_id;
+            }
+        }
+    }
+    const auto add_topic = [&](std::uint64_t id, groups::TopicOffsets offsets) {
+        auto& topic = add_named(record, id, offsets.name);
+        std::map<std::int32_t, std::string>& members = readers[offsets.name];
+        for (const auto& [index, member] : members) offsets.partitions.try_emplace(index);
+        for (const auto& [index, offset] : offsets.partitions) {
+            auto& partition = add_partition(topic, index, offset.offset);
+            if (const auto member = members.find(index); member != members.end()) partition.set_member(member->second);
+        }
+        readers.erase(topic.name());
+    };
+    for (const auto& [id, offsets] : group.offsets()) add_topic(id, offsets);
+    while (!readers.empty()) add_topic(0, {readers.begin()->first});
+    return record;
+}
+
+// Returns the partition's lag, or -1.
+std::int64_t add_lag(records::KafkaGroup& group, const TopicEnds::Found& topic, std::int32_t index,
+                     std::int64_t offset) {
+    if (offset < 0) return -1;
+    const std::int64_t lag = topic.lag(index, offset);
+    if (lag < 0)
+        group.set_lag_unknown(true);
+    else
+        group.set_lag(group.lag() + lag);
+    return lag;
+}
+
+Error unavailable_groups(const Failure& failure) {
+    return {ErrorCode::kUnavailable,
+            failure.message.empty() ? "a container is moving or loading its Kafka groups; try again" : failure.message,
+            Fate::kUnknown};
+}
+
+}  // namespace
+
+void LocalGroups::describe_metrics() {
+    publish_group_lags({{{{"group", "other"}, {"kind", "kafka"}}, 0}});
+    (void)group_memory();
+    publish_transactions(0, {});
+}
+
+void LocalGroups::start() {
+    gate_.spawn(shared_.main.executor, [this] { return sweep(); });
+}
+
+Task<void> LocalGroups::close() {
+    gate_.shut();
+    closing_.notify_all();
+    co_await gate_.close();
+}
+
+Task<Failure> LocalGroups::on_loop(Loop& loop, std::function<Task<Failure>(Visit&)> work) {
+    const Result<Gate::Pass> pass = gate_.enter();
+    if (!pass) co_return Failure{Code::kNotCoordinator};
+    co_return co_await on(loop.runtime.executor, [&]() -> Task<Failure> {
+        Visit visit{loop};
+        Failure failure = co_await work(visit);
+        co_await visit.close();
+        co_return failure;
+    });
+}
+
+Task<Result<void>> LocalGroups::run(groups::GroupKey key, RequestKind kind,
+                                    std::function<Code(groups::Group&, const groups::Context&)> step) {
+    const Loop& any = *shared_.loops.front();
+    const ContainerId place = groups::container_of_group(key, any.shard.containers().size());
+    Code code = Code::kNone;
+    const auto ask = [&](groups::Coordinator& one) {
+        return one.run(key, true,
+                       [&](groups::Group& group, const groups::Context& context) { code = step(group, context); });
+    };
+    if (const Failure failure = co_await on_loop(
+            any.home_of(place), [&](Visit& visit) { return ask_coordinator(visit, place, kind, 0, ask); }))
+        co_return unavailable_groups(failure);
+    const std::string name = "Kafka group '" + key.scope + "/" + escaped_group_id(key.id) + "'";
+    if (code == Code::kNone) co_return ok();
+    if (code == Code::kGroupIdNotFound) co_return Error{ErrorCode::kNotFound, name + " does not exist"};
+    if (code == Code::kNonEmptyGroup) {
+        co_return Error{
+            ErrorCode::kFailedPrecondition,
+            name + " has members or an open transaction; stop its consumers, and wait until their sessions have ended"};
+    }
+    co_return Error{ErrorCode::kFailedPrecondition, group_failure(code, key.id).message};
+}
+
+Task<Result<records::Topic>> LocalGroups::describe_topic(std::string scope, std::string name, Deadline deadline) {
+    records::TopicRequest request;
+    request.set_scope(std::move(scope));
+    request.set_topic(std::move(name));
+    request.set_with_offsets(true);
+    auto topic = co_await shared_.control.call<records::Topic>(proto::kDescribeTopicMethod, request.SerializeAsString(),
+                                                               deadline);
+    if (!topic && topic.error().is(ErrorCode::kInUse)) co_return Error{ErrorCode::kNotFound, topic.error().detail()};
+    co_return topic;
+}
+
+Task<void> LocalGroups::add_lags(records::KafkaGroup& group) {
+    TopicEnds ends{shared_, *this};
+    for (const auto& topic : group.topics()) ends.want({group.scope(), topic.name(), topic.id()});
+    co_await ends.load(Deadline::after(shared_.main.clock, kLagLimit));
+    for (auto& topic : std::exchange(*group.mutable_topics(), {})) {
+        const TopicEnds::Found& found = ends.find({group.scope(), topic.name(), topic.id()});
+        if (found.is_deleted) continue;
+        // A share group also has the partitions that were added later, and only its queues know the lag.
+        if (group.nonce() != 0) {
+            std::set<std::int32_t> known;
+            for (const auto& one : topic.partitions()) known.insert(one.index());
+            for (std::int32_t index = 0; index < std::ssize(found.partitions); ++index) {
+                if (!known.contains(index)) add_partition(topic, index, 0);
+            }
+        }
+        for (auto& one : *topic.mutable_partitions()) {
+            one.set_end(found.end(one.index()));
+            if (group.nonce() == 0) one.set_lag(add_lag(group, found, one.index(), one.offset()));
+        }
+        group.add_topics()->Swap(&topic);
+    }
+}
+
+// It visits the groups twice, because a copy of their offsets would take more memory than they do.
+Task<records::KafkaGroups> LocalGroups::list(std::string scope, std::chrono::seconds limit, std::set<Orphan>& orphans) {
+    const Permits::Permit turn = co_await listings_.take();
+    records::KafkaGroups all;
+    TopicEnds ends{shared_, *this};
+    const auto want = [&](const groups::GroupKey& key, const groups::Group& group) {
+        for (const auto& [id, offsets] : group.offsets()) ends.want({key.scope, offsets.name, id});
+        for (const auto& [id, starts] : group.starts()) ends.want({key.scope, starts.name, id});
+    };
+    // Only the second visit waits for proofs, and reports failures.
+    const MonotonicTime loaded_by = shared_.main.clock.now() + std::chrono::seconds{1};
+    const auto look = [&](Visit& visit) -> Task<Failure> {
+        for (const auto coordinators = visit.loop().coordinators; const auto& [place, coordinator] : coordinators) {
+            co_await coordinator->wait_until_loaded(loaded_by);
+            if (coordinator->is_loaded() && !coordinator->is_stopped()) (void)coordinator->visit(scope, want);
+        }
+        co_return Failure{};
+    };
+    for (Loop* const loop : shared_.loops) (void)co_await on_loop(*loop, look);
+    co_await ends.load(Deadline::after(shared_.main.clock, limit));
+    const auto add = [&](const groups::GroupKey& key, const groups::Group& group) {
+        records::KafkaGroup& record = *all.add_groups() = to_summary(key, group);
+        for (const auto& [id, starts] : group.starts()) {
+            if (ends.find({key.scope, starts.name, id}).is_deleted)
+                orphans.emplace(key.scope, key.id, id);
+            else
+                add_named(record, id, starts.name);
+        }
+        for (const auto& [id, offsets] : group.offsets()) {
+            const TopicEnds::Found& found = ends.find({key.scope, offsets.name, id});
+            if (found.is_deleted) {
+                orphans.emplace(key.scope, key.id, id);
+                continue;
+            }
+            add_named(record, id, offsets.name);
+            for (const auto& [index, offset] : offsets.partitions) add_lag(record, found, index, offset.offset);
+        }
+    };
+    for (Loop* const loop : shared_.loops) {
+        const Failure failure =
+            co_await on_loop(*loop, [&](Visit& visit) { return visit_loop_groups(visit, scope, add); });
+        if (failure) all.add_troubles(unavailable_groups(failure).detail());
+    }
+    co_return all;
+}
+
+Task<Result<records::KafkaGroups>> LocalGroups::find_time(GroupsRequest request) {
+    records::KafkaGroups reply;
+    records::KafkaGroup& group = *reply.add_groups();
+    co_await shared_.topics.refresh();
+    for (const auto& asked : request.topics()) {
+        MR_CO_TRY_VOID(check_topic_name(asked.name()));
+        MR_CO_TRY(const TopicHandle topic, co_await shared_.topics.find(request.scope(), asked.name()));
+        auto& answer = *group.add_topics();
+        answer.set_id(topic->id);
+        std::vector<std::optional<std::int64_t>> offsets(topic->partitions.size());
+        const auto search = [&](std::size_t index) -> Task<void> {
+            const Topic::Partition& partition = topic->partitions[index];
+            const auto find = [&](Visit& visit) -> Task<Failure> {
+                const ContainerHandle container = visit.find(partition.container);
+                if (!container) co_return Failure{};
+                topics::Found found =
+                    co_await topics::Partitions::find_time(container, partition.name, request.time_ms());
+                const Deadline deadline = Deadline::after(visit.clock(), kLagLimit);
+                if (!co_await shared_.preludes.find_time(topic, static_cast<std::int32_t>(index), request.time_ms(),
+                                                         found, deadline))
+                    co_return Failure{};
+                if (found.status == topics::Status::kOk &&
+                    !co_await visit.settle(container, found.depends_on, Deadline::after(visit.clock(), kLagLimit)))
+                    offsets[index] = found.offset < 0 ? found.end_offset : found.offset;
+                co_return Failure{};
+            };
+            (void)co_await on_loop(shared_.loops.front()->home_of(partition.container), find);
+        };
+        co_await search_at_once(shared_, offsets.size(), 1, search);
+        for (std::size_t index = 0; index < offsets.size(); ++index) {
+            if (offsets[index]) add_partition(answer, static_cast<std::int32_t>(index), *offsets[index]);
+        }
+    }
+    co_return reply;
+}
+
+Task<Result<records::KafkaGroups>> LocalGroups::answer(GroupsRequest request) {
+    MR_CO_TRY(const Gate::Pass pass, gate_.enter());
+    if (shared_.loops.empty()) co_return unavailable_groups({});
+    if (request.action() == GroupsRequest::FIND_TIME) co_return co_await find_time(std::move(request));
+    if (request.action() == GroupsRequest::LIST_TRANSACTIONS) co_return co_await list_transactions(request.scope());
+    if (request.action() == GroupsRequest::FIND_ENDS)
+        co_return co_await TopicEnds{shared_, *this}.of_this_node(request);
+    if (request.action() == GroupsRequest::FIND_UNENDED) co_return co_await find_unended();
+    if (request.action() == GroupsRequest::ABORT_TRANSACTION)
+        co_return co_await abort_transaction({request.scope(), request.group(), true});
+    if (request.action() == GroupsRequest::QUEUES || request.action() == GroupsRequest::REFRESH_QUEUES)
+        co_return co_await queues_->describe(std::move(request));
+    std::set<Orphan> orphans;
+    records::KafkaGroups reply;
+    if (request.action() == GroupsRequest::LIST) co_return co_await list(request.scope(), kLagLimit, orphans);
+    if (request.action() == GroupsRequest::COPY) co_return co_await store_copied(std::move(request));
+    const groups::GroupKey key{request.scope(), request.group()};
+    if (request.action() == GroupsRequest::DELETE) {
+        MR_CO_TRY_VOID(co_await run(key, RequestKind::kFrees,
+                                    [](groups::Group& group, const groups::Context&) { return group.remove(); }));
+        co_return reply;
+    }
+    if (request.action() == GroupsRequest::TERMS) {
+        const auto look = [&](groups::Group& group, const groups::Context&) {
+            if (group.exists()) *reply.add_groups() = to_terms(key, group);
+            // The permissions depend on these too.
+            for (const auto& [id, offsets] : group.offsets()) add_named(*reply.mutable_groups(0), id, offsets.name);
+            return Code::kNone;
+        };
+        MR_CO_TRY_VOID(co_await run(key, RequestKind::kOther, look));
+        co_return reply;
+    }
+    for (const auto& topic : request.topics()) MR_CO_TRY_VOID(check_topic_name(topic.name()));
+    const bool changes = request.action() != GroupsRequest::DESCRIBE;
+    const bool only_configures = request.action() == GroupsRequest::CONFIGURE;
+    bool is_taken = false;
+    groups::Refusal refusal;
+    const auto step = [&](groups::Group& group, const groups::Context& context) {
+        is_taken = request.action() == GroupsRequest::CREATE_SHARE && !group.is_unused();
+        if (changes && !is_taken) {
+            groups::Group trial = group;
+            refusal = change_group(trial, request, context);
+            if (refusal) return *refusal.why == 0 ? refusal.code : Code::kNone;
+            if (!only_configures || !request.only_checks()) group = std::move(trial);
+        }
+        if (!only_configures) *reply.add_groups() = to_record(key, group);
+        return group.exists() || changes ? Code::kNone : Code::kGroupIdNotFound;
+    };
+    MR_CO_TRY_VOID(co_await run(key, changes ? RequestKind::kAdds : RequestKind::kOther, step));
+    if (is_taken)
+        co_return Error{ErrorCode::kAlreadyExists,
+                        "Kafka group '" + key.scope + "/" + escaped_group_id(key.id) + "' exists already"};
+    if (refusal) co_return Error{ErrorCode::kFailedPrecondition, refusal.why};
+    if (!only_configures) co_await add_lags(*reply.mutable_groups(0));
+    co_return reply;
+}
+
+Task<std::string> LocalGroups::find_damage() {
+    std::string damage;
+    const auto look = [&damage](Visit& visit) -> Task<Failure> {
+        for (const auto& [place, coordinator] : visit.loop().coordinators) {
+            // The store reports a storage that is away.
+            if (!damage.empty() || !coordinator->trouble() || is_transient(*coordinator->trouble())) continue;
+            damage = "the groups and transactional ids of container " + to_string(place) +
+                     " do not load: " + coordinator->trouble()->detail() + ". Restore long-term storage from a backup";
+        }
+        co_return Failure{};
+    };
+    for (Loop* const loop : shared_.loops) (void)co_await on_loop(*loop, look);
+    co_return damage;
+}
+
+Task<void> LocalGroups::sweep() {
+    Clock& clock = shared_.main.clock;
+    std::set<Orphan> suspects;
+    for (std::chrono::nanoseconds pause = kSweepEvery; !gate_.closed();) {
+        co_await closing_.wait_until(clock, clock.now() + pause);
+        if (gate_.closed()) co_return;
+        const MonotonicTime began = clock.now();
+        std::set<Orphan> orphans;
+        co_await queues_->sweep();
+        records::KafkaGroups all = co_await list("", kSweepLagLimit, orphans);
+        std::string damage;
+        if (!all.troubles().empty()) damage = co_await find_damage();
+        damage_ = std::move(damage);
+        // Share groups and settings do not expire, and a later scope of the same name must not inherit them.
+        std::map<std::string, bool> is_gone;
+        for (const records::KafkaGroup& group : all.groups()) {
+            if (!group.topics().empty() || group.member_count() > 0) continue;
+            if (!is_gone.contains(group.scope()) && clock.now() < began + kSweepLagLimit)
+                is_gone[group.scope()] = co_await is_missing_scope(shared_, group.scope());
+            if (is_gone[group.scope()]) orphans.emplace(group.scope(), group.id(), 0);
+        }
+        // Two sweeps must agree, because this node may read the metadata from a server that lags.
+        for (const auto& [scope, id, topic_id] : orphans) {
+            if (!suspects.contains({scope, id, topic_id})) continue;
+            const auto forget = [topic = topic_id](groups::Group& group, const groups::Context&) {
+                group.forget_topic(topic);
+                if (topic == 0 && group.offsets().empty() && group.starts().empty() && group.pending().empty())
+                    (void)group.remove();
+                return Code::kNone;
+            };
+            if (!co_await run({scope, id}, RequestKind::kFrees, forget)) break;
+        }
+        suspects = std::move(orphans);
+        if (gate_.closed()) co_return;
+        co_await queues_->add_statuses(all, false);
+        queues_->publish(all);
+
+        std::vector<std::pair<telemetry::Labels, double>> series;
+        for (const records::KafkaGroup& group : all.groups()) {
+            if (group.lag_unknown() || group.topics().empty()) continue;
+            series.push_back({{{"group", group.scope() + "/" + escaped_group_id(group.id())}, {"kind", "kafka"}},
+                              static_cast<double>(group.lag())});
+        }
+        std::ranges::sort(series, std::greater{}, [](const auto& one) { return one.second; });
+        double others = 0;
+        for (; series.size() > kSeriesMax; series.pop_back()) others += series.back().second;
+        if (others > 0) series.push_back({{{"group", "other"}, {"kind", "kafka"}}, others});
+        publish_group_lags(series);
+        co_await count_transactions();
+        group_memory().set(static_cast<double>(shared_.group_budget.used()));
+        pause =
+            std::clamp<std::chrono::nanoseconds>(kPausePerSweep * (clock.now() - began), kSweepEvery, kSweepPauseMax);
+    }
+}
+
+}  // namespace millrace::kafka::group_service

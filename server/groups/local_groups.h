@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Shows and changes the groups that this node coordinates, and checks no permission. At intervals it also loads the
+// groups of new containers, publishes their lag, and drops the offsets of deleted topics. local_transactions.cc does
+// the same for transactions.
+// Thread rule: the main loop. Lifetime: close() must have completed before destruction.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <set>
+#include <string>
+#include <tuple>
+#include <vector>
+
+#include "common/runtime/gate.h"
+#include "common/runtime/permits.h"
+#include "proto/records/kafka_groups.pb.h"
+#include "proto/records/topic_calls.pb.h"
+#include "server/groups/coordinators.h"
+#include "server/groups/queue_statuses.h"
+
+namespace millrace::kafka::group_service {
+
+class LocalGroups {
+public:
+    static constexpr std::chrono::seconds kSweepEvery{10};
+    // Only this many groups, the furthest behind, have a series of their own.
+    static constexpr std::size_t kSeriesMax = 1000;
+
+    explicit LocalGroups(Shared& shared) : shared_{shared} {}
+    // Call this before all else.
+    void set_queues(QueueStatuses& queues) { queues_ = &queues; }
+    QueueStatuses& queues() const { return *queues_; }
+    void start();
+    Task<void> close();
+
+    // Errors: kNotFound; kFailedPrecondition (the group has members, or is full); kUnavailable.
+    Task<Result<records::KafkaGroups>> answer(records::KafkaGroupsRequest request);
+    // Returns a topic with the offsets of its partitions. Errors: kNotFound; others are transient.
+    Task<Result<records::Topic>> describe_topic(std::string scope, std::string name, Deadline deadline);
+    Task<Failure> on_loop(Loop& loop, std::function<Task<Failure>(Visit&)> work);
+
+    // As of the last sweep; empty if no container's groups are lost or damaged.
+    const std::string& damage() const { return damage_; }
+
+    static void describe_metrics();
+
+private:
+    // The scope, the group and the id of a deleted topic, or 0 if the scope is deleted.
+    using Orphan = std::tuple<std::string, std::string, std::uint64_t>;
+
+    // `step` returns the group's answer.
+    Task<Result<void>> run(groups::GroupKey key, RequestKind kind,
+                           std::function<Code(groups::Group&, const groups::Context&)> step);
+    Task<records::KafkaGroups> list(std::string scope, std::chrono::seconds limit, std::set<Orphan>& orphans);
+    Task<Result<records::KafkaGroups>> store_copied(records::KafkaGroupsRequest request);
+    // Leaves out deleted topics.
+    Task<void> add_lags(records::KafkaGroup& group);
+    Task<Result<records::KafkaGroups>> find_time(records::KafkaGroupsRequest request);
+    Task<std::string> find_damage();
+    Task<void> sweep();
+
+    Task<records::KafkaGroups> list_transactions(std::string scope);
+    Task<Result<records::KafkaGroups>> abort_transaction(groups::GroupKey key);
+    Task<records::KafkaGroups> find_unended();
+    Task<void> count_transactions();
+    static void publish_transactions(std::size_t open, groups::Time oldest);
+
+    Shared& shared_;
+    QueueStatuses* queues_ = nullptr;
+    Permits listings_{2};  // each walks all offsets
+    std::string damage_;
+    Signal closing_;
+    Gate gate_;
+};
+
+groups::Starts to_starts(const google::protobuf::RepeatedPtrField<records::KafkaGroup::Topic>& topics);
+
+}  // namespace millrace::kafka::group_service

@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The part of the call kafkaGroups that concerns the settings of groups and the starts of share groups.
+#include <algorithm>
+#include <utility>
+
+#include "server/groups/group_admin.h"
+
+namespace millrace::kafka::group_service {
+
+groups::Starts to_starts(const google::protobuf::RepeatedPtrField<records::KafkaGroup::Topic>& topics) {
+    groups::Starts starts;
+    for (const auto& topic : topics) {
+        groups::TopicStarts& own = starts[topic.id()] = {topic.name()};
+        for (const auto& one : topic.partitions()) {
+            if (one.index() >= 0 && one.offset() >= 0) own.partitions[one.index()] = {one.reset(), one.offset()};
+        }
+    }
+    return starts;
+}
+
+Task<Result<groups::Starts>> GroupAdmin::find_starts(std::string scope, std::vector<std::string> names,
+                                                     groups::ShareSettings settings) {
+    using enum groups::ShareSettings::Start;
+    Request request;
+    request.set_scope(std::move(scope));
+    request.set_to(settings.start == kLatest     ? Request::TAIL
+                   : settings.start == kEarliest ? Request::HEAD
+                                                 : Request::TIME);
+    const auto now = std::chrono::floor<groups::Time>(shared_.main.clock.wall_now().time_since_epoch());
+    request.set_time_ms((now - settings.start_before).count());
+    for (std::string& name : names) request.add_topics()->set_name(std::move(name));
+    MR_CO_TRY_VOID(co_await locate(request));
+    co_return to_starts(request.topics());
+}
+
+Task<Result<void>> GroupAdmin::check_settings(const Caller& caller, Request& request,
+                                              const records::KafkaGroup& group) {
+    const std::string& scope = request.scope();
+    if (request.group().empty()) co_return Error{ErrorCode::kInvalidArgument, "a group's id cannot be empty"};
+    if (co_await is_missing_scope(shared_, scope))
+        co_return Error{ErrorCode::kFailedPrecondition,
+                        "the scope " + scope + " does not exist. Run 'millrace scope create " + scope + "'"};
+    const groups::GroupSettings asked{request.settings().begin(), request.settings().end()};
+    request.clear_settings();
+    for (const auto& [name, text] : asked) {
+        MR_CO_TRY(const std::string value, groups::checked_group_setting(name, text.empty() ? NullableString{} : text));
+        if (value == (group.settings().contains(name) ? group.settings().at(name) : "")) continue;
+        (*request.mutable_settings())[name] = value;
+        // The node writes dead letters with its own rights. Without a target, the other setting has no effect.
+        const bool has_target =
+            name == groups::kDeadLettersSetting || group.settings().contains(groups::kDeadLettersSetting);
+        if (!has_target || !name.starts_with("errors.")) continue;
+        // A right on the group is not enough, because the group may later gain any topic of the scope.
+        MR_CO_TRY_VOID(need_for_group_call(caller, Permission::kReadUpdate, auth::scope_resource(scope)));
+        // Otherwise the letters could show the user a topic that it may not read.
+        const auto may_read = [&](const auto& topic) { return may_read_topic(caller, scope, topic.name()); };
+        if (!std::ranges::all_of(group.topics(), may_read))
+            co_return refuse_group_call(
+                caller, group_resource(scope, request.group()),
+                "user '" + std::string{caller.name()} + "' needs READ on every topic of the group");
+        if (name != groups::kDeadLettersSetting || value.empty()) continue;
+        MR_CO_TRY_VOID(
+            need_for_group_call(caller, Permission::kAppend, auth::stream_resource(scope, stream_of_topic(value))));
+        co_await shared_.topics.refresh();
+        const Result<TopicHandle> target = co_await shared_.topics.find(scope, value);
+        if (!target && !target.error().is(ErrorCode::kNotFound) && !target.error().is(ErrorCode::kInUse))
+            co_return target.error();
+        if (!target || value_of((*target)->settings, groups::kTakesDeadLettersSetting) != "true") {
+            co_return Error{ErrorCode::kInvalidArgument, "cannot write dead letters to '" + value +
+                                                             "'. It must be a topic with the setting " +
+                                                             groups::kTakesDeadLettersSetting + "=true"};
+        }
+    }
+    co_return ok();
+}
+
+Task<Result<void>> GroupAdmin::refresh_queues(std::string scope, std::string group) {
+    Request request;
+    request.set_action(Request::REFRESH_QUEUES);
+    request.set_scope(std::move(scope));
+    request.set_group(std::move(group));
+    const records::KafkaGroups all = co_await ask_all(std::move(request));
+    if (all.troubles().empty()) co_return ok();
+    co_return Error{ErrorCode::kUnavailable,
+                    "the group has changed, but some of its queues may learn of it only later: " + all.troubles(0),
+                    Fate::kUnknown};
+}
+
+}  // namespace millrace::kafka::group_service

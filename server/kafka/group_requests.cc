@@ -1,0 +1,189 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/kafka/group_requests.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/runtime/crossing.h"
+#include "common/telemetry/audit.h"
+#include "server/groups/surveys.h"
+
+namespace millrace::kafka::port {
+namespace {
+
+// A step asks for topics and for the log once each, unless other requests change its group meanwhile.
+constexpr int kSurveysMax = 4;
+// A member's topics follow a change of its permissions within this time.
+constexpr std::chrono::seconds kPermissionsLife{10};
+
+}  // namespace
+
+Failure check_group(const Exchange& exchange, const std::string& id, bool only_reads) {
+    if (id.size() > groups::kGroupIdBytesMax) return {Code::kInvalidGroupId, "a group's id has at most 1,024 bytes"};
+    if (!exchange.caller().identity) return {};
+    return exchange.need(only_reads ? Permission::kRead : exchange.shared().options.to_use_groups,
+                         group_resource(exchange.caller().scope, id), Code::kGroupAuthorizationFailed);
+}
+
+Task<Failure> run_on_group(Exchange& exchange, std::string id, GroupUse use, GroupStep step,
+                           std::optional<groups::Reply>* reply) {
+    if (Failure refused = check_group(exchange, id, use.only_reads)) co_return refused;
+    if (adds_to_log(use.kind) && !co_await exchange.pay(RequestKind::kOther, {.written = use.bytes}, use.bytes,
+                                                        Deadline::after(exchange.clock(), kGroupWaitLimit)))
+        co_return Failure{Code::kCoordinatorLoadInProgress};
+    const Caller& caller = exchange.caller();
+    const groups::GroupKey key{caller.scope, std::move(id)};
+    const ContainerId place = groups::container_of_group(key, exchange.loop().shard.containers().size());
+    Failure failure;
+    bool is_shared = true;
+    co_await exchange.visit(exchange.loop().home_of(place), [&](Visit& visit) -> Task<void> {
+        std::shared_ptr<groups::Coordinator> coordinator;
+        ContainerHandle container;
+        groups::Ticket ticket = 0;
+        std::optional<container::Dependency> answered;
+        failure = co_await ask_coordinator(visit, place, use.kind, use.bytes, [&](groups::Coordinator& one) {
+            if (reply != nullptr) {
+                coordinator = one.shared_from_this();
+                container = visit.find(place);
+                ticket = one.expect([&](std::optional<groups::Reply> given, container::Dependency on) {
+                    *reply = std::move(given);
+                    answered = on;
+                    visit.wake();
+                });
+            }
+            return one.run(key, use.sees_offsets, [&](groups::Group& group, const groups::Context& context) {
+                is_shared = !use.checks_topics || may_share(caller, key, group);
+                if (is_shared) step(group, context, ticket);
+            });
+        });
+        if (!coordinator) co_return;
+        // The group counts what it has kept of the request, and the members that it waits for need the memory.
+        exchange.release_memory();
+        while (!failure && is_shared && !answered && !visit.is_cancelled())
+            co_await visit.wait_until(visit.clock().now() + std::chrono::hours{1});
+        coordinator->forget(ticket);
+        if (failure || !is_shared) co_return;
+        failure = *reply ? co_await settle_group(visit, container, *answered) : Failure{Code::kNotCoordinator};
+    });
+    if (failure || is_shared) co_return failure;
+    failure = {Code::kGroupAuthorizationFailed, why_not_shared(caller, key)};
+    audit::refused({.user = std::string{caller.name()},
+                    .peer = caller.credentials.peer,
+                    .action = std::string{to_string(exchange.header().call)},
+                    .object = key.scope + "/" + escaped_group_id(key.id)},
+                   failure.message);
+    co_return failure;
+}
+
+Task<Failure> delete_in_group(Exchange& exchange, std::string id, std::function<Code(groups::Group&)> remove) {
+    if (Failure refused = check_group(exchange, id, false)) co_return refused;
+    Failure failure;
+    if (audit::is_on()) {
+        // READ allows this call, and one request names thousands of groups. If attempts that delete nothing had lines,
+        // a reader could fill the audit log, which stops the changes of all scopes.
+        Code code = Code::kNone;
+        bool deletes = false;
+        const auto try_on_copy = [&](groups::Group& group, const groups::Context&, groups::Ticket) {
+            groups::Group trial = group;
+            code = remove(trial);
+            deletes = trial.weight() != group.weight();
+        };
+        failure = co_await run_on_group(exchange, id, {}, try_on_copy);
+        if (failure) co_return failure;
+        if (!deletes) co_return Failure{code};
+    }
+    const auto work = [&]() -> Task<Result<void>> {
+        Code code = Code::kNone;
+        failure = co_await run_on_group(
+            exchange, id, {.kind = RequestKind::kFrees},
+            [&](groups::Group& group, const groups::Context&, groups::Ticket) { code = remove(group); });
+        if (failure) co_return Error{ErrorCode::kUnavailable, to_string(failure.code), Fate::kUnknown};
+        failure = {code};
+        if (failure) co_return Error{ErrorCode::kFailedPrecondition, to_string(code)};
+        co_return ok();
+    };
+    const Caller& caller = exchange.caller();
+    const std::string user{caller.name()};
+    const std::string action{to_string(exchange.header().call)};
+    const std::string object = caller.scope + "/" + escaped_group_id(id);
+    const Result<void> done = co_await audit::change(
+        {.user = user, .peer = caller.credentials.peer, .action = action, .object = object}, work());
+    if (!done && !failure) failure = {Code::kCoordinatorNotAvailable, done.error().detail()};
+    co_return failure;
+}
+
+void refuse_old_connection(Exchange& exchange) {
+    exchange.note({Code::kNetworkException});
+    exchange.omit_reply();
+    exchange.close_afterwards();
+}
+
+Failure failure_in_group(const Error& error) {
+    switch (error.code()) {
+        case ErrorCode::kUnsupported:
+            return {Code::kUnsupportedVersion, error.detail()};
+        case ErrorCode::kPermissionDenied:
+            return {Code::kGroupAuthorizationFailed, error.detail()};
+        case ErrorCode::kBadRequest:
+            return {Code::kInvalidRequest, error.detail()};
+        case ErrorCode::kInvalidArgument:
+        case ErrorCode::kFailedPrecondition:
+            return {Code::kInvalidConfig, error.detail()};
+        default:
+            return {Code::kCoordinatorLoadInProgress, error.detail()};
+    }
+}
+
+groups::Origin origin_of(const Exchange& exchange) {
+    const std::string& peer = exchange.caller().credentials.peer;
+    return {0, exchange.version(), exchange.header().client_id.value_or(""), "/" + peer.substr(0, peer.rfind(':'))};
+}
+
+Task<Failure> run_as_member(Exchange& exchange, std::string id, GroupUse use, SurveyedStep step,
+                            std::optional<groups::Reply>* reply) {
+    using groups::Survey;
+    const Caller& caller = exchange.caller();
+    if (Failure refused = check_group(exchange, id, false)) co_return refused;
+    Survey survey{.stamp = exchange.shared().topics.generation(caller.scope)};
+    if (caller.identity)
+        survey.stamp += static_cast<std::uint64_t>(exchange.clock().now().time_since_epoch() / kPermissionsLife);
+    const auto attempt = [&](groups::Group& group, const groups::Context& context, groups::Ticket ticket) {
+        step(group, survey, context, ticket);
+        // Each attempt has its own ticket, and waits for a reply to it.
+        if (survey.has_need() && ticket != 0) group.members().add_reply({ticket, {}});
+    };
+    for (int left = kSurveysMax; left > 0; --left) {
+        survey.has_log = adds_to_log(use.kind);
+        const Failure failure = co_await run_on_group(exchange, id, use, attempt, reply);
+        if (failure || !survey.has_need()) co_return failure;
+        if (std::exchange(survey.need, Survey::Need::kNothing) == Survey::Need::kLog) {
+            use.kind = RequestKind::kAdds;
+            continue;
+        }
+        const Result<void> done = co_await answer_survey(exchange.shared(), exchange.port().admin, caller, survey);
+        survey.lookup = done ? Survey::Lookup::kDone : Survey::Lookup::kFailed;
+        if (done || survey.is_repeated) continue;
+        co_return Failure{done.error().is(ErrorCode::kInvalidArgument) ? Code::kInvalidRegularExpression
+                                                                       : Code::kCoordinatorLoadInProgress,
+                          done.error().detail()};
+    }
+    co_return Failure{Code::kCoordinatorLoadInProgress};
+}
+
+Task<Result<records::KafkaGroup>> administer(Exchange& exchange, records::KafkaGroupsRequest::Action action,
+                                             std::string id, groups::GroupSettings settings, bool only_checks) {
+    Shared& shared = exchange.shared();
+    if (id.empty() || id.size() > groups::kGroupIdBytesMax)
+        co_return Error{ErrorCode::kBadRequest, "a group's id has between 1 and 1,024 bytes"};
+    records::KafkaGroupsRequest request;
+    request.set_action(action);
+    request.set_scope(exchange.caller().scope);
+    request.set_group(std::move(id));
+    request.mutable_settings()->insert(settings.begin(), settings.end());
+    request.set_only_checks(only_checks);
+    const auto call = [&] { return exchange.port().admin.serve_group(exchange.caller(), request); };
+    MR_CO_TRY(const records::KafkaGroups reply, co_await on(shared.main.executor, call));
+    co_return reply.groups().empty() ? records::KafkaGroup{} : reply.groups(0);
+}
+
+}  // namespace millrace::kafka::port

@@ -1,0 +1,10 @@
+# SPDX-License-Identifier: Apache-2.0
+#
+# queues: runs the queues of a process, and serves the call kafkaQueues.
+millrace_library(queue_service
+  SOURCES live_queue.cc live_queue_chores.cc local_work.cc queue_commons.cc queue_status.cc queues.cc share_terms.cc
+    work_calls.cc
+  USES base client group_service kafka kafka_batch kafka_groups limits model proto runtime telemetry topic_service
+    topics wire
+  UNOPTIMIZED queue_status)
+millrace_test(kafka_queues SOURCES queues_test.cc USES kafka_port_testing LABELS sim)

@@ -1,0 +1,215 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Serves one queue while this node has its container. A coroutine follows the group's terms, fills the window, ends
+// locks and writes dead letters, so that the steps of requests never suspend.
+// Thread rule: the container's loop, also for releasing a handle.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "common/runtime/backoff.h"
+#include "segmentstore/groups/coordinator.h"
+#include "segmentstore/groups/window.h"
+#include "server/queues/queue_commons.h"
+#include "server/queues/queues.h"
+
+namespace millrace::kafka::queue_service {
+
+class LiveQueue;
+using QueueHandle = std::shared_ptr<LiveQueue>;
+
+// The queues of one loop. Lifetime: close() must have completed before destruction.
+class LiveQueues {
+public:
+    LiveQueues(Loop& loop, QueueCommons& commons) : loop_{loop}, commons_{commons} {}
+
+    // Null unless it is running.
+    QueueHandle find(const groups::GroupKey& key) const;
+    // Starts it if necessary. Null after a failure.
+    QueueHandle open(const QueueName& name, Failure& failure);
+    // Call this when a container has closed.
+    void review();
+    // REQUIRES: the loop's containers have closed.
+    Task<void> close();
+
+    const std::map<groups::GroupKey, QueueHandle>& all() const { return queues_; }
+    static groups::GroupKey key_of(const QueueName& name) {
+        return {name.scope, name.group, false, groups::PartitionKey{name.topic->id, name.index}};
+    }
+
+private:
+    Loop& loop_;
+    QueueCommons& commons_;
+    std::map<groups::GroupKey, QueueHandle> queues_;
+    Gate gate_;
+};
+
+class LiveQueue final : container::WaitingReader {
+public:
+    using Outcome = groups::Window::Outcome;
+    struct Wish {
+        Holder holder = 0;
+        std::uint64_t session = 0;  // a later one has a higher number; 0: the worker has none
+        std::size_t records_max = 0;
+        std::size_t bytes_max = 0;
+        bool begins_reply = true;
+    };
+    // For the group's first answer, and for room in the log.
+    static constexpr std::chrono::seconds kStepLimit{5};
+
+    LiveQueue(Loop& loop, QueueCommons& commons, QueueName name, ContainerHandle container,
+              std::shared_ptr<groups::Coordinator> coordinator);
+    // Returns once is_over().
+    Task<void> run();
+    // Makes run() look at everything again.
+    void poke();
+
+    const ContainerHandle& container() const { return container_; }
+    bool is_over() const { return has_ended_ || coordinator_->is_stopped(); }
+    bool is_open() const { return window_ && !is_over(); }
+    // REQUIRES: is_open().
+    const groups::ShareSettings& settings() const { return window_->settings(); }
+    // Why a worker gets no record. None while the queue opens.
+    Failure failure() const;
+    std::size_t ready() const;
+    bool has_locks(Holder holder) const { return is_open() && queue_->has_locks(holder); }
+    // The queue then learns of a truncation only from the cache of topics, so refresh that before take().
+    bool is_in_prelude() const {
+        // A lock or a dead letter may outlive its record, and lie before the prelude's start.
+        const std::int64_t start = partition().start(partition().first_offset);
+        return is_open() && partition().has_in_prelude(queue_->next_unfinished(start));
+    }
+
+    // A worker is there, so the window keeps the records' bytes for a while.
+    void use();
+    // The window reads the new records once, also without workers. With `asks`, the queue first asks for its terms.
+    void catch_up(bool asks);
+    // Removes what the partition has lost. Returns false if it is gone. REQUIRES: is_open().
+    bool follow_partition();
+    // Whether the queue has nothing more to ask or to read now.
+    bool is_current();
+    // Whether the group has answered since catch_up(true), and the effect is admitted to the log.
+    bool has_fresh_terms() const { return !must_ask_ && !is_asking_ && !terms_failure_; }
+    bool is_asking() const { return !is_over() && (must_ask_ || is_asking_); }
+    // Waits until `is_done` holds, until `until`, or until the visit is cancelled.
+    Task<void> wait_for(Visit& visit, MonotonicTime until, std::function<bool()> is_done);
+    // The waiter is woken for a ready record or a failure.
+    void enlist(Waiter& waiter) { waiters_.push_back(waiter); }
+    // This one is woken by any change.
+    void watch(Waiter& waiter) { watchers_.push_back(waiter); }
+
+    // Calls `step` once the queue is open and the log has room, and appends what it has changed. A client may see the
+    // result once `on` is settled. After a failure, `step` has not run.
+    Task<Failure> step(Visit& visit, Deadline deadline, container::Dependency& on, std::function<void()> step);
+    // Waits until then. The locks of `taken` count from that moment. After a failure, the worker must not get them.
+    Task<Failure> sync(Visit& visit, Deadline deadline, container::Dependency on, Holder holder, const Taken& taken);
+    // Only a step may call these two. Sets `is_alone` if the reply must have no other record.
+    Taken take(const Wish& wish, bool* is_alone = nullptr);
+    std::int64_t settle(Holder holder, std::int64_t first, std::int64_t end, Outcome outcome);
+
+    // Counts the session as one of the queue's workers. Returns whether take() may have records for it. A new session
+    // first gets its member's locked records once more, because clients drop the acknowledgements of a lost one.
+    bool seat(Holder holder, std::uint64_t session);
+    bool has_seat(Holder holder, std::uint64_t session) const;
+    // The session has ended. Without key order, that frees its locks.
+    void leave(Holder holder, std::uint64_t session);
+
+    // REQUIRES: is_open().
+    void describe(records::KafkaQueue& status);
+
+private:
+    struct Seat {
+        std::uint64_t session = 0;
+        std::vector<std::int64_t> owed{};  // ascending
+    };
+
+    const Topic::Partition& partition() const { return name_.topic->partitions[static_cast<std::size_t>(name_.index)]; }
+    MonotonicTime now() const { return loop_.runtime.clock.now(); }
+    bool is_busy() const;
+    void on_readable() override { poke(); }
+    // Returns when to call it again.
+    MonotonicTime tend();
+    void wake_waiters();
+    void count_deleted(std::int64_t records);
+    // Logs the records that went without work, and without a dead letter. Returns when to call it again.
+    MonotonicTime report_drops();
+    container::Dependency store(bool is_answer = false);
+    // The reply with these records was not sent.
+    void owe(Holder holder, const std::vector<Taken::Range>& ranges);
+    groups::Window::Slots choose(const Wish& wish);
+
+    // ---- live_queue_chores.cc ----
+    Task<void> ask();
+    Failure accept(const Result<ShareTerms>& terms);
+    void close_window();
+    bool may_miss_truncation() const { return is_in_prelude() && loop_.shared.topics.is_cut_off(); }
+    std::int64_t unfinished_between(std::int64_t first, std::int64_t end) const;
+    void account();
+    std::optional<std::int64_t> next_read() const;
+    Task<void> read();
+    Task<topics::Fetched> fetch(std::int64_t offset, MemoryBudget::Grant& grant);
+    Result<void> absorb(const topics::Fetched& fetched, std::int64_t& cursor);
+    Task<void> write_letters();
+
+    Loop& loop_;
+    QueueCommons& commons_;
+    const QueueName name_;
+    const groups::GroupKey key_ = LiveQueues::key_of(name_);
+    const ContainerHandle container_;
+    const std::shared_ptr<groups::Coordinator> coordinator_;
+    const MonotonicTime began_ = now();
+
+    groups::Queue* queue_ = nullptr;  // valid while is_open()
+    std::optional<groups::Window> window_;
+    std::uint64_t generation_ = 0;  // rises when the window is replaced, or reads by other rules
+    std::map<Holder, Seat> seats_;
+    Waiters waiters_;
+    Waiters watchers_;          // woken by each tend()
+    std::size_t promised_ = 0;  // ready records for which waiters were woken
+    MonotonicTime promised_until_{};
+    MonotonicTime used_until_{};
+    MonotonicTime held_until_{};                          // memory was short, so nothing is ready before this time
+    MonotonicTime stalled_since_ = MonotonicTime::max();  // the log has had no room for steps
+
+    Failure refusal_;  // why it is not open, and will end
+    Failure terms_failure_;
+    bool must_ask_ = true;
+    bool is_asking_ = false;
+    MonotonicTime ask_at_{};
+    Backoff ask_backoff_{std::chrono::milliseconds{50}, std::chrono::milliseconds{500}};
+
+    // The partition, as follow_partition() has seen it.
+    std::int64_t start_ = 0;
+    std::int64_t readable_end_ = 0;
+    std::uint64_t cleanings_ = 0;
+    bool may_grow_ = false;
+    std::int64_t wanted_end_ = 0;  // see catch_up()
+    Failure read_failure_;
+    bool is_reading_ = false;
+    MonotonicTime read_at_{};
+    MonotonicTime top_up_at_{};
+
+    std::string letter_trouble_;
+    bool is_writing_ = false;
+    MonotonicTime write_at_{};
+    Backoff write_backoff_{std::chrono::milliseconds{200}, std::chrono::seconds{10}};
+
+    // As the commons know them.
+    std::atomic<std::size_t>* counted_in_ = nullptr;
+    std::size_t counted_bytes_ = 0;
+    std::int64_t counted_dead_ = 0;
+
+    std::int64_t unreported_dead_ = 0;
+    std::int64_t unreported_deleted_ = 0;
+    MonotonicTime report_at_{};
+
+    bool has_ended_ = false;
+    bool is_poked_ = false;
+    Signal poked_;
+    Gate chores_;
+};
+
+}  // namespace millrace::kafka::queue_service

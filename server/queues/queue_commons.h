@@ -1,0 +1,122 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The queues of one process (docs/internals/decisions/queues.md). It has these duties:
+//   - It knows the running queues of each event loop, and counts their memory.
+//   - It asks the coordinators for the terms of share groups. The queues of one group share a question.
+//   - It writes dead letters.
+//   - It reports the statuses of queues to the groups, and as metrics.
+// Thread rule: any loop; the methods of QueueStatuses, drop_writers() and close() on the main loop.
+// Lifetime: close() must have completed before destruction.
+#pragma once
+
+#include <atomic>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "common/runtime/permits.h"
+#include "common/telemetry/metrics.h"
+#include "millrace/event_record.h"
+#include "server/queues/share_terms.h"
+
+namespace millrace::client {
+class WriterCore;
+}
+
+namespace millrace::kafka::topic_service {
+class NodeClient;
+}
+
+namespace millrace::kafka::queue_service {
+
+class LiveQueues;
+
+struct QueueMetrics {
+    telemetry::Counter& delivered =
+        telemetry::counter("millrace_queues_delivered_records_total", "Records sent to the workers of share groups");
+    telemetry::Counter& dead = telemetry::counter("millrace_queues_dead_records_total",
+                                                  "Records given up after a rejection or at the delivery limit");
+    telemetry::Counter& deleted = telemetry::counter(
+        "millrace_queues_deleted_records_total", "Records that were deleted before a share group had finished them");
+    telemetry::Gauge& memory =
+        telemetry::gauge("millrace_queues_memory_bytes", "Estimated memory of the records in the windows of queues");
+};
+
+struct DeadLetter {
+    std::optional<std::string> key{};
+    std::optional<std::string> value{};
+    std::vector<EventHeader> headers{};
+};
+
+class QueueCommons final : public QueueStatuses {
+public:
+    using Terms = std::shared_ptr<const Result<ShareTerms>>;
+
+    // The arguments must outlive this object.
+    QueueCommons(Shared& shared, LocalGroups& local, GroupAdmin& admin);
+    ~QueueCommons();
+
+    // Call this for each loop in order, before the first request. The store owns the queues.
+    void add_loop(LiveQueues& live) { loops_.push_back(&live); }
+    // Only that loop may use the result.
+    LiveQueues& queues_on(const Loop& loop) const { return *loops_[loop.number]; }
+
+    // queue_status.cc has these.
+    Task<records::KafkaGroups> describe(records::KafkaGroupsRequest request) override;
+    Task<void> add_statuses(records::KafkaGroups& reply, bool is_described) override;
+    Task<void> sweep() override;
+    void publish(const records::KafkaGroups& groups) override;
+    static void describe_metrics();
+
+    // The answer is to a question that was put after this call began. Callers share it.
+    Task<Terms> ask_terms(std::string scope, std::string group);
+    // Returns once all are durable. After an error, some may be.
+    Task<Result<void>> write(std::string scope, std::string topic, std::vector<DeadLetter> letters);
+
+    // For all windows together. They are caches, so they use the memory that the groups leave free.
+    std::size_t window_bytes_max() const;
+
+    // Makes the calls above fail soon.
+    Task<void> shut();
+    // Stops the writers that nobody has used for ten minutes.
+    Task<void> drop_writers();
+    Task<void> close();
+
+    const QueueMetrics metrics;
+    std::atomic<std::size_t> queues{0};
+    // The windows with records, with and without workers.
+    std::atomic<std::size_t> busy_windows{0};
+    std::atomic<std::size_t> idle_windows{0};
+    std::atomic<std::size_t> window_bytes{0};
+    std::atomic<std::uint64_t> last_session{0};
+
+private:
+    struct Question {
+        Permits turn{1};
+        std::size_t callers = 0;
+        std::uint64_t asked = 0;
+        Terms answer;
+    };
+    struct Writer {
+        std::shared_ptr<client::WriterCore> core;
+        MonotonicTime used_at{};
+    };
+
+    Task<Result<void>> write_here(const std::string& scope, const std::string& name, std::vector<DeadLetter>& letters);
+
+    Shared& shared_;
+    LocalGroups& local_;
+    GroupAdmin& admin_;
+    std::vector<LiveQueues*> loops_;
+    // Only the main loop uses the following members.
+    std::map<std::pair<std::string, std::string>, Question> questions_;
+    Permits asking_{64};
+    std::unique_ptr<NodeClient> client_;
+    std::map<std::uint64_t, Writer> writers_;  // by the topic's id
+    bool is_shut_ = false;
+    Signal written_;
+};
+
+}  // namespace millrace::kafka::queue_service

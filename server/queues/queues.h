@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The way to the queues of this node (docs/internals/decisions/queues.md). A queue is the progress of one share group
+// in one partition. No call checks a permission. The failures:
+//   kNotLeaderOrFollower      another node serves the partition
+//   kUnknownTopicOrPartition  the topic is gone
+//   kGroupIdNotFound          no share group of this id reads the topic
+//   kUnsupportedVersion       the cluster's feature level has no queues
+//   kCorruptMessage           the next record is damaged
+//   all others                transient, with a message; the call may have taken effect
+// Thread rule: a call with a visit runs on the loop of the partition's container, Loop::home_of().
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "server/queues/share_terms.h"
+
+namespace millrace::kafka::queue_service {
+
+class QueueCommons;
+
+struct QueueName {
+    std::string scope;
+    std::string group;
+    TopicHandle topic;
+    std::int32_t index = 0;  // REQUIRES: the topic has this partition
+};
+
+// Any caller with this number may settle its locks. It is never 0.
+using Holder = std::uint64_t;
+// The holder of a member of Kafka's share groups.
+Holder holder_of(std::string_view member_id);
+
+struct Taken {
+    struct Range {
+        std::int64_t first = 0;
+        std::int64_t last = 0;
+        std::int16_t deliveries = 0;
+    };
+    Failure failure{};
+    Bytes batches{};              // uncompressed, with exactly the locked records
+    std::vector<Range> ranges{};  // their offsets, ascending
+    std::chrono::milliseconds lock{0};
+    MemoryBudget::Grant grant{};  // for `batches`
+};
+
+struct Settlement {
+    // The numbers are Kafka's.
+    enum class Kind : std::int8_t { kGap = 0, kAccept = 1, kRelease = 2, kReject = 3, kRenew = 4 };
+
+    Holder holder = 0;
+    std::int64_t offset = 0;
+    Kind kind = Kind::kAccept;
+    bool was_held = false;  // the result; false: the holder has no such lock, and nothing has changed
+};
+
+// Locks nothing. Returns once some of the queues have ready records or fail, at `until`, or after visit.cancel().
+// The result has an element for each queue. REQUIRES: all lie on the visit's loop.
+struct Readiness {
+    Failure failure{};
+    std::size_t ready = 0;
+};
+Task<std::vector<Readiness>> wait_for_queues(QueueCommons& commons, Visit& visit, std::vector<QueueName> names,
+                                             MonotonicTime until);
+
+// Locks the oldest ready records, and returns once that is durable. The first may exceed `bytes_max`. It does not wait
+// for new records, and at most a second for stored ones.
+Task<Taken> take_from_queue(QueueCommons& commons, Visit& visit, QueueName name, Holder holder, std::size_t records_max,
+                            std::size_t bytes_max);
+
+// Returns once the settlements are durable. After a failure, their results mean nothing.
+Task<Failure> settle_in_queue(QueueCommons& commons, Visit& visit, QueueName name, std::span<Settlement> settlements);
+
+}  // namespace millrace::kafka::queue_service

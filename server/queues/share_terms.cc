@@ -1,0 +1,23 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/queues/share_terms.h"
+
+#include "common/runtime/crossing.h"
+
+namespace millrace::kafka::queue_service {
+
+Task<Result<ShareTerms>> ask_share_terms(Shared& shared, GroupAdmin& admin, std::string scope, std::string group) {
+    records::KafkaGroupsRequest request;
+    request.set_action(records::KafkaGroupsRequest::TERMS);
+    request.set_scope(scope);
+    request.set_group(group);
+    const auto reply = co_await on(shared.main.executor, [&] { return admin.ask_owner(request); });
+    if (!reply) co_return Error{ErrorCode::kUnavailable, reply.error().detail()};
+    if (reply->groups().empty() || reply->groups(0).nonce() == 0)
+        co_return Error{ErrorCode::kNotFound,
+                        "share group '" + scope + "/" + escaped_group_id(group) + "' does not exist"};
+    const records::KafkaGroup& found = reply->groups(0);
+    co_return ShareTerms{found.nonce(), groups::share_settings({found.settings().begin(), found.settings().end()}),
+                         to_starts(found.topics())};
+}
+
+}  // namespace millrace::kafka::queue_service

@@ -1,0 +1,290 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/queues/work_calls.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/limits/tenants.h"
+#include "common/runtime/at_once.h"
+#include "common/telemetry/audit.h"
+#include "proto/controller/queue_calls.h"
+
+namespace millrace::kafka::queue_service {
+namespace {
+
+constexpr std::chrono::seconds kCrewTopicsLife{1};
+constexpr std::chrono::seconds kCrewTopicsLifeMax{10};
+constexpr std::chrono::seconds kOwnerReplyLimit{8};
+// The workers that a watch has woken get this long to take their records, before it wakes more.
+constexpr std::chrono::milliseconds kWokenPause{5};
+constexpr std::chrono::milliseconds kWatchRetryPause{100};
+// The controller's own calls need the other places.
+constexpr std::size_t kWaitingWorkersMax = rpc::kMaxRunningCalls / 2;
+constexpr std::size_t kCrewBytes = 512;
+
+Result<void> check_queue_request(const records::QueueRequest& request) {
+    using Request = records::QueueRequest;
+    const auto bad = [](std::string why) { return Error{ErrorCode::kInvalidArgument, std::move(why)}; };
+    MR_TRY_VOID(check_user_name("scope", request.scope()));
+    if (request.group().empty() || request.group().size() > groups::kGroupIdBytesMax)
+        return bad("a share group's id has 1 to 1,024 bytes");
+    for (const std::string& topic : request.topics()) MR_TRY_VOID(check_topic_name(topic));
+    if (request.action() == Request::TAKE && (request.limit() < 1 || request.limit() > proto::kQueueRecordsMax))
+        return bad("the limit must be 1 to 1,000 records");
+    if (request.action() == Request::REST && request.items_size() != 1) return bad("the request needs one receipt");
+    if (request.items_size() > proto::kQueueRecordsMax) return bad("one call settles at most 1,000 receipts");
+    std::set<std::string_view> seen;
+    for (const Request::Item& item : request.items()) {
+        const std::string which = "nothing is settled, because receipt " + std::to_string(seen.size() + 1);
+        if (!Receipt::parse(item.receipt())) return bad(which + " is not one that a take has returned");
+        if (!seen.insert(item.receipt()).second) return bad(which + " repeats an earlier one");
+        if (request.action() == Request::SETTLE && (item.verdict() < 1 || item.verdict() > 4))
+            return bad(which + " has an unknown verdict");
+    }
+    return ok();
+}
+
+std::optional<ContainerId> container_of_receipt(const std::vector<TopicHandle>& topics,
+                                                const records::QueueRequest::Item& item) {
+    const Receipt receipt = Receipt::parse(item.receipt()).value();
+    const auto topic = std::ranges::find(topics, receipt.topic, &Topic::name);
+    if (topic == topics.end() || receipt.index >= std::ssize((*topic)->partitions)) return std::nullopt;
+    return (*topic)->partitions[static_cast<std::size_t>(receipt.index)].container;
+}
+
+Error refuse_worker(const Caller& caller, const std::string& group, const std::string& needs) {
+    const std::string user{caller.name()};
+    const std::string why = "user '" + user + "' needs " + needs;
+    audit::refused({user, caller.credentials.peer, "kafkaQueues", caller.scope + "/" + escaped_group_id(group)}, why);
+    return {ErrorCode::kPermissionDenied, why};
+}
+
+}  // namespace
+
+Task<void> WorkCalls::close() {
+    gate_.shut();
+    for (const auto& [address, channel] : std::exchange(channels_, {})) co_await channel->close();
+    co_await gate_.close();
+    co_await work_.close();
+}
+
+Task<Result<std::string>> WorkCalls::handle(rpc::Request call) {
+    MR_CO_TRY(const Gate::Pass pass, gate_.enter());
+    Caller caller{"", {call.metadata["authorization"], call.certificate_name, call.peer, call.certificate_is_own}};
+    if (auth::Authenticator* const authenticator = shared_.options.authenticator) {
+        MR_CO_TRY(caller.identity, co_await authenticator->authenticate(caller.credentials));
+    }
+    Request request;
+    if (!request.ParseFromString(call.body) || !Request::Action_IsValid(request.action()))
+        co_return Error{ErrorCode::kInvalidArgument, "the request is not a QueueRequest"};
+    MR_CO_TRY_VOID(check_queue_request(request));
+    if (const Result<void> level = check_share_level(shared_); !level && level.error().is(ErrorCode::kUnsupported))
+        co_return Error{ErrorCode::kFailedPrecondition, level.error().detail()};
+    caller.scope = request.scope();
+    if (!request.topics().empty()) {
+        if (caller.identity && !caller.identity->node)
+            co_return refuse_worker(caller, request.group(), "to be a node to forward a call");
+        co_return (co_await work_.answer(std::move(request))).SerializeAsString();
+    }
+    const std::string resource = group_resource(request.scope(), request.group());
+    if (const Permission needed = shared_.options.to_use_groups; !caller.may(needed, resource))
+        co_return refuse_worker(caller, request.group(),
+                                std::string{auth::permission_name(needed)} + " on " + resource);
+
+    const CrewHandle* const known = crews_.find(resource);
+    const CrewHandle crew = known != nullptr ? *known : std::make_shared<Crew>();
+    if (known == nullptr) crews_.put(resource, crew, kCrewBytes + 2 * resource.size());
+    const bool is_outdated =
+        request.action() != Request::SETTLE && crew->asked_at + kCrewTopicsLifeMax < shared_.main.clock.now();
+    MR_CO_TRY(Topics topics, co_await admit(caller, crew, request, is_outdated));
+    if (request.action() == Request::WAIT) co_return (co_await wait(crew, topics, request)).SerializeAsString();
+    if (request.action() == Request::TAKE) {
+        Reply reply = co_await take(topics, request);
+        if (reply.records().empty() && !reply.trouble().empty()) {
+            // The group or its topic may be gone.
+            MR_CO_TRY_VOID(co_await admit(caller, crew, request, true));
+        }
+        co_return reply.SerializeAsString();
+    }
+    // The node that has issued a receipt may know of a newer topic or partition.
+    const auto is_known = [&](const Request::Item& item) { return container_of_receipt(topics, item).has_value(); };
+    if (!std::ranges::all_of(request.items(), is_known)) {
+        MR_CO_TRY(topics, co_await admit(caller, crew, request, true));
+    }
+    co_return (co_await follow_receipts(topics, request)).SerializeAsString();
+}
+
+Task<Result<void>> WorkCalls::learn_topics(CrewHandle crew, Request request) {
+    const MonotonicTime wanted_at = shared_.main.clock.now();
+    const Permits::Permit turn = co_await crew->asking.take();
+    if (crew->asked_at > wanted_at && !crew->topics.empty()) co_return ok();
+    crew->asked_at = shared_.main.clock.now();
+    const Result<ShareTerms> terms = co_await ask_share_terms(shared_, admin_, request.scope(), request.group());
+    // The queues work on while the group's coordinator is away.
+    if (!terms && !terms.error().is(ErrorCode::kNotFound)) co_return crew->topics.empty() ? terms.error() : ok();
+    crew->topics.clear();
+    crew->topic_ids.clear();
+    if (!terms) {
+        co_return Error{ErrorCode::kNotFound, "share group '" + request.scope() + "/" +
+                                                  escaped_group_id(request.group()) +
+                                                  "' does not exist; make it with 'millrace group create --share'"};
+    }
+    for (const auto& [id, topic] : terms->topics) {
+        crew->topics.push_back(topic.name);
+        crew->topic_ids.insert(id);
+    }
+    co_return ok();
+}
+
+Task<Result<WorkCalls::Topics>> WorkCalls::admit(const Caller& caller, CrewHandle crew, Request& request, bool afresh) {
+    if (afresh) co_await shared_.topics.refresh();
+    if (afresh || crew->topics.empty()) {
+        MR_CO_TRY_VOID(co_await learn_topics(crew, request));
+    } else if (crew->asked_at + kCrewTopicsLife < shared_.main.clock.now() && !std::exchange(crew->is_asking, true)) {
+        // A coordinator that hangs must not delay the renewal of a lock.
+        gate_.spawn(shared_.main.executor, [this, crew, request]() -> Task<void> {
+            (void)co_await learn_topics(crew, request);
+            crew->is_asking = false;
+        });
+    }
+    Topics topics;
+    request.clear_topics();
+    for (const std::string& name : std::vector{crew->topics}) {
+        // The message must not name the topic.
+        if (!may_read_topic(caller, request.scope(), name))
+            co_return refuse_worker(caller, request.group(), "READ on every topic of the group");
+        const Result<TopicHandle> topic = co_await shared_.topics.find(request.scope(), name);
+        if (!topic && (topic.error().is(ErrorCode::kNotFound) || topic.error().is(ErrorCode::kInUse))) continue;
+        if (!topic) co_return topic.error();
+        if (!crew->topic_ids.contains((*topic)->id)) continue;
+        topics.push_back(*topic);
+        request.add_topics(name);
+    }
+    if (!topics.empty()) co_return topics;
+    if (!afresh) co_return co_await admit(caller, crew, request, true);
+    co_return Error{ErrorCode::kNotFound, "the share group has no topic; add one with 'millrace group reset --stream'"};
+}
+
+std::vector<std::int32_t> WorkCalls::owners_of(const Topics& topics, Reply& reply) const {
+    const ClusterMap cluster = shared_.options.cluster();
+    std::vector<std::int32_t> owners;
+    for (const TopicHandle& topic : topics) {
+        for (const Topic::Partition& partition : topic->partitions) {
+            const ClusterMap::Node* const node = cluster.server_of(partition.container.number());
+            if (node == nullptr)
+                reply.set_trouble("a partition of topic " + topic->name + " has no node now; try again");
+            if (node == nullptr || std::ranges::count(owners, node->id) > 0) continue;
+            owners.push_back(node->id);
+            std::swap(owners.back(), owners[shared_.main.random.between(0, owners.size())]);
+        }
+    }
+    return owners;
+}
+
+Task<records::QueueReply> WorkCalls::ask_node(std::int32_t id, Request request) {
+    const ClusterMap cluster = shared_.options.cluster();
+    if (id == cluster.self) co_return co_await work_.answer(std::move(request));
+    Result<std::string> bytes = Error{ErrorCode::kUnavailable, "it has left"};
+    if (const auto node = std::ranges::find(cluster.nodes, id, &ClusterMap::Node::id);
+        node != cluster.nodes.end() && !gate_.closed()) {
+        const std::string address = node->controller.to_string();
+        if (!channels_.contains(address)) channels_[address] = shared_.options.channel(node->controller);
+        const std::shared_ptr<rpc::Channel> channel = channels_[address];
+        bytes = co_await channel->call(std::string{proto::kKafkaQueuesMethod}, request.SerializeAsString(),
+                                       Deadline::after(shared_.main.clock, kOwnerReplyLimit));
+        if (!bytes) std::erase_if(channels_, [&](const auto& one) { return one.second == channel; });
+        if (channel.use_count() == 1) co_await channel->close();
+    }
+    Reply reply;
+    if (bytes && reply.ParseFromString(*bytes)) co_return reply;
+    reply.Clear();
+    reply.set_trouble("node " + std::to_string(id) + ": " +
+                      (bytes ? "its reply is malformed" : bytes.error().detail()));
+    co_return reply;
+}
+
+Task<records::QueueReply> WorkCalls::wait(CrewHandle crew, const Topics& topics, const Request& request) {
+    Reply reply;
+    if (waiting_ >= kWaitingWorkersMax) reply.set_trouble("too many workers wait at this node");
+    if (waiting_ >= kWaitingWorkersMax || request.wait_ms() == 0) co_return reply;
+    for (const std::int32_t node : owners_of(topics, reply)) {
+        if (crew->watched.insert(node).second)
+            gate_.spawn(shared_.main.executor, [this, crew, node, request] { return watch(crew, node, request); });
+    }
+    // No watch would notice the new owner of a partition that has none now.
+    const auto time = std::min(std::chrono::milliseconds{request.wait_ms()},
+                               reply.trouble().empty() ? proto::kQueueWaitMax : kWatchRetryPause);
+    reply.clear_trouble();
+    ++waiting_;
+    reply.set_ready(co_await crew->ready.wait_until(shared_.main.clock, shared_.main.clock.now() + time) ? 1 : 0);
+    --waiting_;
+    co_return reply;
+}
+
+Task<void> WorkCalls::watch(CrewHandle crew, std::int32_t node, Request request) {
+    Clock& clock = shared_.main.clock;
+    co_await yield();
+    while (crew->ready.waiting() > 0 && !crew->topics.empty() && !gate_.closed()) {
+        const MonotonicTime began = clock.now();
+        request.mutable_topics()->Assign(crew->topics.begin(), crew->topics.end());
+        const Reply reply = co_await ask_node(node, request);
+        for (std::uint64_t i = 0; i < reply.ready() && crew->ready.waiting() > 0; ++i) crew->ready.notify_one();
+        if (reply.ready() > 0) {
+            co_await sleep_for(clock, kWokenPause);
+        } else if (clock.now() < began + kWatchRetryPause) {
+            // The partitions may have moved. The worker that this wakes waits again, and so finds their owners.
+            co_await sleep_for(clock, kWatchRetryPause);
+            crew->ready.notify_one();
+            break;
+        }
+    }
+    crew->watched.erase(node);
+}
+
+Task<records::QueueReply> WorkCalls::take(const Topics& topics, const Request& request) {
+    Clock& clock = shared_.main.clock;
+    Reply reply;
+    // The size is not known yet, so the call only waits for earlier debts.
+    limits::Tenants* const tenants = shared_.loops.front()->shard.pressure().tenants;
+    const std::shared_ptr<limits::Tenant> tenant = tenants != nullptr ? tenants->of(request.scope()) : nullptr;
+    if (tenant && !tenant->data.try_take({.read = 1}, clock.now())) {
+        const auto [ready_at, limit] = tenant->data.ready_at({.read = 1});
+        reply.set_trouble(tenants->note_refusal(*tenant, limit));
+        co_await sleep_until(clock, std::min(ready_at, clock.now() + kWatchRetryPause));
+        co_return reply;
+    }
+    for (const std::int32_t node : owners_of(topics, reply)) {
+        if (reply.records().empty()) reply.MergeFrom(co_await ask_node(node, request));
+    }
+    std::uint64_t bytes = 0;
+    for (const Reply::Record& one : reply.records()) bytes += one.size();
+    if (tenant) tenant->data.settle_read(1, bytes, clock.now());
+    co_return reply;
+}
+
+Task<records::QueueReply> WorkCalls::follow_receipts(const Topics& topics, const Request& request) {
+    const ClusterMap cluster = shared_.options.cluster();
+    Reply reply;
+    std::map<std::int32_t, std::vector<int>> by_node;
+    for (int i = 0; i < request.items_size(); ++i) {
+        const std::optional<ContainerId> place = container_of_receipt(topics, request.items(i));
+        reply.add_outcomes(place ? Reply::UNKNOWN : Reply::LOST);
+        if (const auto* const node = place ? cluster.server_of(place->number()) : nullptr)
+            by_node[node->id].push_back(i);
+    }
+    const auto ask = [&](std::size_t index) -> Task<Result<void>> {
+        const auto& [node, items] = *std::next(by_node.begin(), static_cast<std::ptrdiff_t>(index));
+        Request part = request;
+        part.clear_items();
+        for (const int i : items) *part.add_items() = request.items(i);
+        Reply answer = co_await ask_node(node, std::move(part));
+        reply.mutable_records()->Swap(answer.mutable_records());
+        if (answer.outcomes_size() != std::ssize(items)) co_return ok();
+        for (int next = 0; const int i : items) reply.set_outcomes(i, answer.outcomes(next++));
+        co_return ok();
+    };
+    (void)co_await for_each_at_once(shared_.main.executor, by_node.size(), ask);
+    co_return reply;
+}
+
+}  // namespace millrace::kafka::queue_service

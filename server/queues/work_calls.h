@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Serves the call kafkaQueues on the controller's port (docs/formats/queue-calls.md). The node that gets the call
+// checks the user's permissions, and asks the owners of the partitions as a node. Thread rule: the main loop. Lifetime:
+// close() must have completed before destruction.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "common/base/recent.h"
+#include "server/queues/local_work.h"
+
+namespace millrace::kafka::queue_service {
+
+class WorkCalls {
+public:
+    WorkCalls(Shared& shared, LocalGroups& local, GroupAdmin& admin, QueueCommons& commons)
+        : shared_{shared}, admin_{admin}, work_{shared, local, commons} {}
+    Task<void> close();
+
+    Task<Result<std::string>> handle(rpc::Request call);
+
+private:
+    using Request = records::QueueRequest;
+    using Reply = records::QueueReply;
+    using Topics = std::vector<TopicHandle>;
+    // The calls for one group share this. So each owner gets one waiting call from this node, and not one for each
+    // worker.
+    struct Crew {
+        std::vector<std::string> topics;
+        std::set<std::uint64_t> topic_ids;  // a later topic of the same name is not the group's
+        MonotonicTime asked_at = MonotonicTime::min();
+        Permits asking{1};
+        bool is_asking = false;
+        std::set<std::int32_t> watched;  // the ids of nodes
+        Signal ready;
+    };
+    using CrewHandle = std::shared_ptr<Crew>;
+
+    // Returns the group's topics if the caller may use them all, and names them in the request.
+    Task<Result<Topics>> admit(const Caller& caller, CrewHandle crew, Request& request, bool afresh);
+    Task<Result<void>> learn_topics(CrewHandle crew, Request request);
+    // In random order. A partition without an owner becomes the reply's trouble.
+    std::vector<std::int32_t> owners_of(const Topics& topics, Reply& reply) const;
+    // A failure becomes the reply's trouble.
+    Task<Reply> ask_node(std::int32_t id, Request request);
+
+    Task<Reply> wait(CrewHandle crew, const Topics& topics, const Request& request);
+    Task<void> watch(CrewHandle crew, std::int32_t node, Request request);
+    Task<Reply> take(const Topics& topics, const Request& request);
+    Task<Reply> follow_receipts(const Topics& topics, const Request& request);
+
+    Shared& shared_;
+    GroupAdmin& admin_;
+    LocalWork work_;
+    Recent<std::string, CrewHandle> crews_{shared_.options.memory_bytes / 128};
+    std::map<std::string, std::shared_ptr<rpc::Channel>> channels_;
+    std::size_t waiting_ = 0;
+    Gate gate_;
+};
+
+}  // namespace millrace::kafka::queue_service
