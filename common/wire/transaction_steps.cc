@@ -9,11 +9,11 @@ void encode(const TransactionSteps& message, ByteBuffer& out) {
     const std::string& token = message.delegation_token;
     BigEndianWriter frame{out};
     frame.i32(static_cast<std::int32_t>(TransactionSteps::kType));
-    frame.u32(static_cast<std::uint32_t>(8 + 4 + token.size() + message.errand.size()));
+    frame.u32(static_cast<std::uint32_t>(8 + 4 + token.size() + message.marker.size()));
     frame.i64(message.request_id);
     frame.u32(static_cast<std::uint32_t>(token.size()));
     frame.bytes(as_bytes(token));
-    frame.bytes(message.errand);
+    frame.bytes(message.marker);
 }
 
 Result<TransactionSteps> decode_transaction_steps(ByteView payload) {

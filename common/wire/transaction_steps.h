@@ -12,11 +12,11 @@
 
 namespace millrace::wire {
 
-// The data port only checks the token, and passes the errand to the Kafka port. A SegmentRead carries the answer.
+// The data port only checks the token, and passes the marker on to the groups. A SegmentRead carries the answer.
 struct TransactionSteps {
     RequestId request_id = 0;
     std::string delegation_token;
-    Bytes errand;
+    Bytes marker;
 
     static constexpr auto kType = static_cast<FrameType>(219);
     bool operator==(const TransactionSteps&) const = default;

@@ -25,7 +25,7 @@ std::map<std::uint64_t, std::vector<std::size_t>> readers_of(Candidates members)
     return readers;
 }
 
-bool reads(const RosterMember& member, PartitionKey partition) {
+bool reads(const AssignedMember& member, PartitionKey partition) {
     return std::ranges::binary_search(member.topics, partition.topic_id);
 }
 
@@ -60,7 +60,7 @@ void even_out(Candidates members, Targets& targets) {
 
 }  // namespace
 
-Targets assign_uniform(Candidates members, const RosterTopics& topics) {
+Targets assign_uniform(Candidates members, const SubscribedTopics& topics) {
     Targets targets(members.size());
     std::set<PartitionKey> kept;
     for (std::size_t place = 0; place < members.size(); ++place) {
@@ -86,7 +86,7 @@ Targets assign_uniform(Candidates members, const RosterTopics& topics) {
     return targets;
 }
 
-Targets assign_ranges(Candidates members, const RosterTopics& topics) {
+Targets assign_ranges(Candidates members, const SubscribedTopics& topics) {
     Targets targets(members.size());
     for (const auto& [id, readers] : readers_of(members)) {
         const std::int32_t partitions = topics.at(id).partitions;
@@ -96,7 +96,7 @@ Targets assign_ranges(Candidates members, const RosterTopics& topics) {
     return targets;
 }
 
-std::vector<std::vector<Slice>> assign_slices(Candidates members, const RosterTopics& topics) {
+std::vector<std::vector<Slice>> assign_slices(Candidates members, const SubscribedTopics& topics) {
     const auto all = readers_of(members);
     std::size_t pairs = 0;
     for (const auto& [id, readers] : all) pairs += readers.size() * static_cast<std::size_t>(topics.at(id).partitions);

@@ -14,13 +14,13 @@ namespace millrace::kafka::groups {
 
 // Each function returns a sorted list for each member. REQUIRES: `topics` has all topics of the members, and no
 // partition is in two of their present targets.
-using Candidates = std::span<const RosterMember* const>;
+using Candidates = std::span<const AssignedMember* const>;
 using Targets = std::vector<std::vector<PartitionKey>>;
 
 // Evens out the numbers of partitions. Among members with the same topics, it moves as few as possible.
-Targets assign_uniform(Candidates members, const RosterTopics& topics);
+Targets assign_uniform(Candidates members, const SubscribedTopics& topics);
 // Gives a member the same indexes of all topics that have the same readers and size.
-Targets assign_ranges(Candidates members, const RosterTopics& topics);
+Targets assign_ranges(Candidates members, const SubscribedTopics& topics);
 
 // Consecutive partitions, which continue at 0 after the topic's last one.
 struct Slice {
@@ -31,6 +31,6 @@ struct Slice {
 inline constexpr std::size_t kSharePairsMax = 65'536;
 // Gives every member every partition, up to kSharePairsMax such pairs. Beyond that, the slices shrink, but still cover
 // each topic.
-std::vector<std::vector<Slice>> assign_slices(Candidates members, const RosterTopics& topics);
+std::vector<std::vector<Slice>> assign_slices(Candidates members, const SubscribedTopics& topics);
 
 }  // namespace millrace::kafka::groups

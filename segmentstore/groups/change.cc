@@ -31,8 +31,8 @@ enum class Item : std::uint8_t {
     kPending = 7,
     kIdHead = 8,
     kPart = 9,
-    kRoster = 10,
-    kRosterMember = 11,
+    kAssignmentHead = 10,
+    kAssignedMember = 11,
     kSettings = 12,
     kStarts = 13
 };
@@ -125,8 +125,8 @@ struct ChangeWriter : BigEndianWriter {
         i32(part.index);
         text(part.name);
     }
-    void put(const RosterHead& head, const std::optional<RosterTopics>& topics) {
-        item(Item::kRoster);
+    void put(const AssignmentHead& head, const std::optional<SubscribedTopics>& topics) {
+        item(Item::kAssignmentHead);
         u8(static_cast<std::uint8_t>(head.type));
         u64(head.nonce);
         i32(head.epoch);
@@ -146,22 +146,22 @@ struct ChangeWriter : BigEndianWriter {
         u64(partition.topic_id);
         i32(partition.index);
     }
-    void put(const RosterMember& member) {
-        item(Item::kRosterMember);
+    void put(const AssignedMember& member) {
+        item(Item::kAssignedMember);
         put(member.client);
         i32(member.epoch);
         i32(member.previous_epoch);
         u8(member.is_away ? 1 : 0);
         text(member.rack);
         text(member.assignor);
-        text(member.interest.pattern);
-        count(member.interest.names.size());
-        for (const std::string& name : member.interest.names) text(name);
+        text(member.subscription.pattern);
+        count(member.subscription.names.size());
+        for (const std::string& name : member.subscription.names) text(name);
         count(member.topics.size());
         for (const std::uint64_t id : member.topics) u64(id);
         count(member.target.size());
         for (const PartitionKey& partition : member.target) put(partition);
-        for (const Holdings* const held : {&member.owned, &member.revoking}) {
+        for (const OwnedPartitions* const held : {&member.owned, &member.revoking}) {
             count(held->size());
             for (const auto& [partition, epoch] : *held) {
                 put(partition);
@@ -253,22 +253,23 @@ struct ChangeReader : BigEndianReader {
     void each(const auto& read) {
         for (std::uint32_t left = u32(); left > 0 && !failed(); --left) read();
     }
-    void roster(Change& into) {
-        into.roster = {static_cast<GroupType>(at_most(u8(), 2)), u64(), natural(), natural(), number(), time()};
-        if (into.roster->type == GroupType::kClassic) fail();
+    void server_assignment(Change& into) {
+        into.server_assignment = {
+            static_cast<GroupType>(at_most(u8(), 2)), u64(), natural(), natural(), number(), time()};
+        if (into.server_assignment->type == GroupType::kClassic) fail();
         if (!flag()) return;
         into.topics.emplace();
         each([&] {
             into.topics->insert(
-                {u64(), RosterTopic{text(), static_cast<std::int32_t>(at_most(i32(), kMaxPartitions))}});
+                {u64(), SubscribedTopic{text(), static_cast<std::int32_t>(at_most(i32(), kMaxPartitions))}});
         });
     }
-    RosterMember roster_member() {
-        RosterMember one{member(false), natural(), natural(), flag(), text(), text(), {.pattern = text()}};
-        each([&] { one.interest.names.push_back(text()); });
+    AssignedMember assigned_member() {
+        AssignedMember one{member(false), natural(), natural(), flag(), text(), text(), {.pattern = text()}};
+        each([&] { one.subscription.names.push_back(text()); });
         each([&] { one.topics.push_back(u64()); });
         each([&] { one.target.push_back({u64(), natural()}); });
-        for (Holdings* const held : {&one.owned, &one.revoking})
+        for (OwnedPartitions* const held : {&one.owned, &one.revoking})
             each([&] { held->insert(std::pair{PartitionKey{u64(), natural()}, natural()}); });
         const auto ascends = [](const auto& all) {
             return std::ranges::adjacent_find(all, std::greater_equal{}) == all.end();
@@ -344,8 +345,8 @@ void encode_change(const Change& change, ByteBuffer& bytes) {
         out.item(Item::kPart);
         out.put(part);
     }
-    if (change.roster) out.put(*change.roster, change.topics);
-    for (const RosterMember& member : change.roster_members) out.put(member);
+    if (change.server_assignment) out.put(*change.server_assignment, change.topics);
+    for (const AssignedMember& member : change.assigned_members) out.put(member);
     if (change.settings) out.put(*change.settings);
     for (const auto& [topic_id, topic] : change.starts) out.put(topic_id, topic);
     out.patch_u32(begin + 4, static_cast<std::uint32_t>(bytes.size() - begin - kFrameBytes));
@@ -402,11 +403,11 @@ Result<std::size_t> decode_change(ByteView bytes, Change& change) {
             case Item::kPart:
                 change.parts.push_back(in.part());
                 break;
-            case Item::kRoster:
-                in.roster(change);
+            case Item::kAssignmentHead:
+                in.server_assignment(change);
                 break;
-            case Item::kRosterMember:
-                change.roster_members.push_back(in.roster_member());
+            case Item::kAssignedMember:
+                change.assigned_members.push_back(in.assigned_member());
                 break;
             case Item::kSettings:
                 change.settings.emplace();
@@ -420,39 +421,39 @@ Result<std::size_t> decode_change(ByteView bytes, Change& change) {
         }
     }
     if (in.failed() || (change.key.scope.empty() && !change.is_empty())) return malformed_change();
-    const bool has_group_items = change.head || change.roster || change.settings || !change.members.empty() ||
-                                 !change.removed_members.empty() || change.touches_offsets();
+    const bool has_group_items = change.head || change.server_assignment || change.settings ||
+                                 !change.members.empty() || !change.removed_members.empty() || change.touches_offsets();
     if (change.key.is_transactional ? has_group_items : change.id_head.has_value()) return malformed_change();
     if (!change.id_head && !change.parts.empty()) return malformed_change();
-    if (change.roster ? !change.members.empty() : !change.roster_members.empty() || !change.starts.empty())
+    if (change.server_assignment ? !change.members.empty() : !change.assigned_members.empty() || !change.starts.empty())
         return malformed_change();
     return kFrameBytes + length;
 }
 
-Bytes encode_errand(const Errand& errand) {
+Bytes encode_marker(const TransactionMarker& marker) {
     ByteBuffer bytes;
     ChangeWriter out{bytes};
     out.u8(kChangeVersion);
-    out.u8(static_cast<std::uint8_t>(errand.act));
-    out.put(errand.producer);
-    out.i64(errand.number);
-    out.i64(errand.timeout.count());
-    out.text(errand.scope);
-    for (const Part& part : errand.parts) out.put(part);
+    out.u8(static_cast<std::uint8_t>(marker.type));
+    out.put(marker.producer);
+    out.i64(marker.number);
+    out.i64(marker.timeout.count());
+    out.text(marker.scope);
+    for (const Part& part : marker.parts) out.put(part);
     return Bytes{std::move(bytes)};
 }
 
-Result<Errand> decode_errand(ByteView bytes) {
+Result<TransactionMarker> decode_marker(ByteView bytes) {
     ChangeReader in{bytes};
     const std::uint8_t version = in.u8();
     if (version > kChangeVersion)
         return Error{ErrorCode::kUnsupported, kNewerVersionWrote + std::string{"a step of a Kafka transaction"}};
-    Errand errand{static_cast<Act>(in.at_most(in.u8(), 2)), in.producer(), in.number(),
-                  Time{in.at_most(in.i64(), INT32_MAX)}, in.text()};
-    while (in.remaining() > 0 && !in.failed()) errand.parts.push_back(in.part());
-    if (in.failed() || version == 0 || errand.number == 0 || errand.scope.empty())
+    TransactionMarker marker{static_cast<MarkerType>(in.at_most(in.u8(), 2)), in.producer(), in.number(),
+                             Time{in.at_most(in.i64(), INT32_MAX)}, in.text()};
+    while (in.remaining() > 0 && !in.failed()) marker.parts.push_back(in.part());
+    if (in.failed() || version == 0 || marker.number == 0 || marker.scope.empty())
         return Error{ErrorCode::kBadRequest, "a step of a Kafka transaction is malformed"};
-    return errand;
+    return marker;
 }
 
 }  // namespace millrace::kafka::groups

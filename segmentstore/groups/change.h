@@ -160,51 +160,50 @@ struct Part {
 };
 
 // The numbers are sent.
-enum class Act : std::uint8_t { kBegin = 0, kCommit = 1, kAbort = 2 };
+enum class MarkerType : std::uint8_t { kBegin = 0, kCommit = 1, kAbort = 2 };
 
-// One step of a transaction, for some of its parts. A part may get it twice, late or never.
-struct Errand {
-    Act act = Act::kBegin;
+// The begin or the end of a transaction, for some of its parts. A part may get it twice, late or never.
+struct TransactionMarker {
+    MarkerType type = MarkerType::kBegin;
     Producer producer{};
     std::int64_t number = 0;
     Time timeout{0};
     std::string scope{};
     std::vector<Part> parts{};
     bool is_prepared = false;  // it need not wait until the id's changes are durable; this is not sent
-    bool operator==(const Errand&) const = default;
+    bool operator==(const TransactionMarker&) const = default;
 };
 
 // A member assigns the partitions of a classic group, and the server those of the others. The numbers are stored.
 enum class GroupType : std::uint8_t { kClassic = 0, kConsumer = 1, kShare = 2 };
 
-struct RosterHead {
+struct AssignmentHead {
     GroupType type = GroupType::kClassic;
     std::uint64_t nonce = 0;  // a later group of the same id has another
     std::int32_t epoch = 0;
     std::int32_t target_epoch = 0;  // the epoch for which the targets were computed
     std::int64_t resets = 0;        // the number of a share group's newest reset
     Time empty_since{0};
-    bool operator==(const RosterHead&) const = default;
+    bool operator==(const AssignmentHead&) const = default;
 };
 
-struct RosterTopic {
+struct SubscribedTopic {
     std::string name;
     std::int32_t partitions = 0;
-    bool operator==(const RosterTopic&) const = default;
+    bool operator==(const SubscribedTopic&) const = default;
 };
-using RosterTopics = std::map<std::uint64_t, RosterTopic>;  // by id
+using SubscribedTopics = std::map<std::uint64_t, SubscribedTopic>;  // by id
 
-// A member's subscription.
-struct Interest {
+struct TopicSubscription {
     std::vector<std::string> names{};  // sorted
     std::string pattern{};
-    bool operator==(const Interest&) const = default;
+    bool operator==(const TopicSubscription&) const = default;
 };
 
 // The partitions that a member holds, each with the epoch at which it got it.
-using Holdings = boost::container::flat_map<PartitionKey, std::int32_t>;
+using OwnedPartitions = boost::container::flat_map<PartitionKey, std::int32_t>;
 
-struct RosterMember {
+struct AssignedMember {
     bool is_classic() const { return !client.protocols.empty(); }
 
     Member client;  // it has no assignment, and only a classic member has protocols and a session timeout
@@ -213,13 +212,13 @@ struct RosterMember {
     bool is_away = false;  // a static member has left, and keeps its partitions for one session
     std::string rack{};
     std::string assignor{};
-    Interest interest{};
-    std::vector<std::uint64_t> topics{};  // those of its interest that exist and that it may read; sorted
+    TopicSubscription subscription{};
+    std::vector<std::uint64_t> topics{};  // those of its subscription that exist and that it may read; sorted
     // A member of a share group has none of these three.
     std::vector<PartitionKey> target{};  // sorted
-    Holdings owned{};
-    Holdings revoking{};
-    bool operator==(const RosterMember&) const = default;
+    OwnedPartitions owned{};
+    OwnedPartitions revoking{};
+    bool operator==(const AssignedMember&) const = default;
 };
 
 // Where the queue of a share group begins. A higher number makes it begin again.
@@ -242,7 +241,7 @@ using GroupSettings = std::map<std::string, std::string, std::less<>>;
 // change.
 struct Change {
     bool touches_members() const {
-        return replaces || head || roster || settings || !members.empty() || !removed_members.empty();
+        return replaces || head || server_assignment || settings || !members.empty() || !removed_members.empty();
     }
     bool touches_offsets() const {
         return !offsets.empty() || !removed_offsets.empty() || !pending.empty() || !removed_pending.empty();
@@ -264,10 +263,11 @@ struct Change {
     std::optional<IdHead> id_head{};
     std::vector<Part> parts{};
     std::optional<GroupSettings> settings{};
-    // The next three need `roster`. With it, a removed offset of a share group removes the starts of its topic.
-    std::optional<RosterHead> roster{};
-    std::optional<RosterTopics> topics{};
-    std::vector<RosterMember> roster_members{};
+    // The next three need `server_assignment`. With it, a removed offset of a share group removes the starts of its
+    // topic.
+    std::optional<AssignmentHead> server_assignment{};
+    std::optional<SubscribedTopics> topics{};
+    std::vector<AssignedMember> assigned_members{};
     Starts starts{};
     QueueChange queue{};  // a queue has nothing else
     bool operator==(const Change&) const = default;
@@ -290,8 +290,8 @@ void encode_change(const Change& change, ByteBuffer& bytes);
 // Decodes the first record, and returns its size, or 0 if `bytes` ends inside it. Errors: kCorrupt, kUnsupported.
 Result<std::size_t> decode_change(ByteView bytes, Change& change);
 
-Bytes encode_errand(const Errand& errand);
+Bytes encode_marker(const TransactionMarker& marker);
 // Errors: kBadRequest, kUnsupported.
-Result<Errand> decode_errand(ByteView bytes);
+Result<TransactionMarker> decode_marker(ByteView bytes);
 
 }  // namespace millrace::kafka::groups

@@ -22,20 +22,21 @@ constexpr std::int64_t kUrgentLogBytes = 16 * 1024 * 1024;
 }  // namespace
 
 Coordinator::Coordinator(const Runtime& runtime, std::shared_ptr<container::Container> container,
-                         container::AdmissionCredits& credits, Budget& budget, Rules rules, Messenger* messenger)
+                         container::AdmissionCredits& credits, Budget& budget, Rules rules,
+                         MarkerChannel* marker_channel)
     : runtime_{runtime},
       container_{std::move(container)},
       credits_{credits},
       budget_{budget},
       rules_{rules},
-      messenger_{messenger},
+      marker_channel_{marker_channel},
       is_loaded_{!log_.exists()},
       loaded_at_{runtime.clock.now()} {}
 
 std::shared_ptr<Coordinator> Coordinator::start(const Runtime& runtime, std::shared_ptr<container::Container> container,
                                                 container::AdmissionCredits& credits, Budget& budget, Rules rules,
-                                                Messenger* messenger) {
-    auto self = std::make_shared<Coordinator>(runtime, std::move(container), credits, budget, rules, messenger);
+                                                MarkerChannel* marker_channel) {
+    auto self = std::make_shared<Coordinator>(runtime, std::move(container), credits, budget, rules, marker_channel);
     self->container_->scrubber().set_rewriter(kGroupSegment, [weak = std::weak_ptr{self}] {
         const std::shared_ptr<Coordinator> coordinator = weak.lock();
         return coordinator && !coordinator->is_stopped() && coordinator->on_damage();
@@ -232,7 +233,7 @@ void Coordinator::on_timer() {
     if (container_->refusal()) return wake_at(now() + kLogCheckPause);
     for (int left = kTicksAtOnce; left > 0 && !due_.empty() && due_.begin()->first <= now(); --left)
         tick(GroupKey{due_.begin()->second});
-    wake_at(std::min(tend_log(), due_.empty() ? Time::max() : due_.begin()->first));
+    wake_at(std::min(maintain_log(), due_.empty() ? Time::max() : due_.begin()->first));
 }
 
 bool Coordinator::on_damage() {
@@ -248,7 +249,7 @@ bool Coordinator::on_damage() {
     return true;
 }
 
-Time Coordinator::tend_log() {
+Time Coordinator::maintain_log() {
     if (!log_.exists()) return Time::max();
     if (entries_.empty()) {
         if (now() < erase_at_ && erase_at_ != Time::max()) return erase_at_;

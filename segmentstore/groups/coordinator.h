@@ -1,9 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Runs the Kafka groups and transactional ids of one container (docs/internals/decisions/kafka-groups.md). All lie in
-// memory. Each step appends its change to the container's log before it returns, so the log fences a coordinator that
-// was replaced. Thread rule: the container's executor. Lifetime: call stop() once the container has closed. The
-// arguments must outlive that call; afterwards the coordinator uses only its own memory.
+// Runs the Kafka groups, queues and transactional ids of one container (docs/internals/decisions/kafka-groups.md). It
+// has these duties:
+//   - It loads them from the container's internal segment, and keeps them all in memory.
+//   - It runs their steps. Each appends its change to the container's log before it returns, so the log fences a
+//     coordinator that was replaced.
+//   - It fires their timers, counts their memory, and hands the markers of transactions to a MarkerChannel.
+//   - It rewrites the segment when most of that is dead.
+// Thread rule: the container's executor.
+// Lifetime: call stop() once the container has closed. The arguments must outlive that call; afterwards the
+// coordinator uses only its own memory.
 #pragma once
 
 #include <chrono>
@@ -29,19 +35,19 @@ namespace millrace::kafka::groups {
 // See Attempt::connection.
 inline std::int64_t connection_number(MonotonicTime opened) { return opened.time_since_epoch().count(); }
 
-// Takes the steps of transactions to their partitions and groups. Thread rule: the coordinator's executor.
-class Messenger {
+// Takes the markers of transactions to their partitions and groups. Thread rule: the coordinator's executor.
+class MarkerChannel {
 public:
-    using Report = UniqueFunction<void(const Errand&, std::vector<Code>)>;
+    using Report = UniqueFunction<void(const TransactionMarker&, std::vector<Code>)>;
 
-    // Sends the errand once `after` is settled, and reports a code for each part, never inside this call.
-    virtual void deliver(std::shared_ptr<container::Container> container, container::Dependency after, Errand errand,
-                         Report report) = 0;
+    // Sends the marker once `after` is settled, and reports a code for each part, never inside this call.
+    virtual void deliver(std::shared_ptr<container::Container> container, container::Dependency after,
+                         TransactionMarker marker, Report report) = 0;
     // Learns of each decision.
-    virtual void note(const GroupKey& key, Verdict verdict) = 0;
+    virtual void note(const GroupKey& key, Decision decision) = 0;
 
 protected:
-    ~Messenger() = default;
+    ~MarkerChannel() = default;
 };
 
 class Coordinator : public std::enable_shared_from_this<Coordinator> {
@@ -61,10 +67,10 @@ public:
     // A client may see the reply once the dependency is settled. There is no reply if the coordinator has stopped.
     using Listener = UniqueFunction<void(std::optional<Reply>, container::Dependency)>;
 
-    // Begins to load the groups, and tries again after a failure. Without a messenger, no transaction can begin or end.
+    // Begins to load the groups, and tries again after a failure. Without a channel, no transaction can begin or end.
     static std::shared_ptr<Coordinator> start(const Runtime& runtime, std::shared_ptr<container::Container> container,
                                               container::AdmissionCredits& credits, Budget& budget, Rules rules,
-                                              Messenger* messenger = nullptr);
+                                              MarkerChannel* marker_channel = nullptr);
     void stop();
 
     bool is_stopped() const { return is_stopped_ || container_->stopped(); }
@@ -118,7 +124,7 @@ public:
 
     // Only start() may call this.
     Coordinator(const Runtime& runtime, std::shared_ptr<container::Container> container,
-                container::AdmissionCredits& credits, Budget& budget, Rules rules, Messenger* messenger);
+                container::AdmissionCredits& credits, Budget& budget, Rules rules, MarkerChannel* marker_channel);
 
 private:
     struct News {
@@ -144,7 +150,7 @@ private:
     Context context(std::size_t room, std::size_t reserve) const;
     static std::pair<Entries::iterator, bool> place_in(Entries& entries, const GroupKey& key);
     Task<void> load();
-    // Stores the step's change, and sends its errands.
+    // Stores the step's change, and sends its markers.
     container::Dependency step_id(const GroupKey& key, bool is_news, const IdStep& step);
     void tick(const GroupKey& key);
     container::Lsn append(const GroupKey& key, Change change);
@@ -155,14 +161,14 @@ private:
     // Returns whether a rewrite from memory will replace the damaged bytes of the log.
     bool on_damage();
     // Returns when to call it again.
-    Time tend_log();
+    Time maintain_log();
 
     const Runtime runtime_;
     const std::shared_ptr<container::Container> container_;
     container::AdmissionCredits& credits_;
     Budget& budget_;
     const Rules rules_;
-    Messenger* const messenger_;
+    MarkerChannel* const marker_channel_;
     GroupLog log_{*container_};
 
     bool is_loaded_ = false;

@@ -31,17 +31,18 @@ container::Dependency Coordinator::step_id(const GroupKey& key, bool is_news, co
         wake_at(now() + std::chrono::seconds{1});  // to look at the log's size
         is_news = true;
     }
-    if (const std::optional<Verdict> verdict = id.take_verdict(); verdict && messenger_ != nullptr)
-        messenger_->note(key, *verdict);
-    for (Errand& errand : messenger_ != nullptr ? id.take_errands() : std::vector<Errand>{}) {
-        errand.scope = key.scope;
-        const container::Lsn after = errand.is_prepared ? container::Lsn{} : entry.members_lsn;
-        const auto report = [self = shared_from_this(), key](const Errand& sent, std::vector<Code> codes) {
+    if (const std::optional<Decision> decision = id.take_decision(); decision && marker_channel_ != nullptr)
+        marker_channel_->note(key, *decision);
+    for (TransactionMarker& marker :
+         marker_channel_ != nullptr ? id.take_markers() : std::vector<TransactionMarker>{}) {
+        marker.scope = key.scope;
+        const container::Lsn after = marker.is_prepared ? container::Lsn{} : entry.members_lsn;
+        const auto report = [self = shared_from_this(), key](const TransactionMarker& sent, std::vector<Code> codes) {
             if (self->is_stopped()) return;
             (void)self->step_id(
                 key, true, [&](TransactionalId& one, const Context& context) { one.report(sent, codes, context.now); });
         };
-        messenger_->deliver(container_, after, std::move(errand), report);
+        marker_channel_->deliver(container_, after, std::move(marker), report);
     }
     if (is_news) {
         ++entry.news->count;

@@ -62,7 +62,7 @@ void Group::pack(const Change& change) {
 Code Group::commit(const Claim& claim, std::span<OffsetEdit> edits, const Context& context) {
     if (!exists() && claim.generation >= 0) return Code::kIllegalGeneration;
     const Code code =
-        type() == GroupType::kClassic ? members_.allow_commit(claim, context.now) : allow_in_roster(claim, edits);
+        type() == GroupType::kClassic ? members_.allow_commit(claim, context.now) : allow_assigned_commit(claim, edits);
     if (code != Code::kNone) return code;
     const std::size_t before = offsets_weight_;
     for (OffsetEdit& edit : edits) {
@@ -124,7 +124,7 @@ void Group::forget_topic(std::uint64_t topic_id) {
 
 void Group::tick(const Context& context) {
     members_.tick(context);
-    roster_.tick(context);
+    server_assignment_.tick(context);
     return_to_classic(context);
     if (context.now < check_at_) return;
     check_at_ = context.now + kExpiryCheckEvery;
@@ -165,7 +165,7 @@ Change Group::take_change() {
                   .starts = std::move(own.starts)};
     pack(change);
     members_.take_change(change);
-    roster_.take_change(change);
+    server_assignment_.take_change(change);
     if (std::exchange(is_removed_, false)) return {.replaces = true};
     if (!std::exchange(is_converted_, false) && (change.is_empty() || is_stored_)) return change;
     is_stored_ = true;
@@ -177,7 +177,7 @@ Change Group::whole() const {
     Change change{.replaces = true, .offsets = offsets_, .pending = pending_, .starts = starts_};
     if (!settings_.empty()) change.settings = settings_;
     members_.save(change);
-    roster_.save(change);
+    server_assignment_.save(change);
     return change;
 }
 
@@ -185,11 +185,11 @@ void Group::apply(Change change) {
     if (change.replaces) *this = {};
     is_stored_ = true;
     // The change that has converted the group may be lost.
-    if (change.roster) {
+    if (change.server_assignment) {
         members_ = {};
-        roster_.apply(change);
+        server_assignment_.apply(change);
     } else {
-        if (change.head || !change.members.empty()) roster_ = {};
+        if (change.head || !change.members.empty()) server_assignment_ = {};
         members_.apply(change);
     }
     if (change.settings) settings_ = std::move(*change.settings);

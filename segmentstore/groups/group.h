@@ -15,7 +15,7 @@
 
 #include "segmentstore/groups/change.h"
 #include "segmentstore/groups/membership.h"
-#include "segmentstore/groups/roster.h"
+#include "segmentstore/groups/server_assignment.h"
 
 namespace millrace::kafka::groups {
 
@@ -44,9 +44,9 @@ struct Refusal {
 
 class Group {
 public:
-    // The type says which of members() and roster() has the members.
-    GroupType type() const { return roster_.head().type; }
-    const Roster& roster() const { return roster_; }
+    // The type says which of members() and server_assignment() has the members.
+    GroupType type() const { return server_assignment_.head().type; }
+    const ServerAssignment& server_assignment() const { return server_assignment_; }
     Membership& members() { return members_; }
     const Membership& members() const { return members_; }
     const Offsets& offsets() const { return offsets_; }
@@ -58,8 +58,8 @@ public:
                pending_.empty();
     }
     std::size_t weight() const {
-        return exists() ? kGroupWeight + members_.weight() + roster_.weight() + terms_weight_ + offsets_weight_ +
-                              pending_weight_
+        return exists() ? kGroupWeight + members_.weight() + server_assignment_.weight() + terms_weight_ +
+                              offsets_weight_ + pending_weight_
                         : 0;
     }
     // The part of weight() that stays when all clients have gone.
@@ -69,16 +69,16 @@ public:
     }
 
     // These serve every type; Membership explains them. join() and sync() answer through members().take_replies().
-    std::size_t size() const { return members_.size() + roster_.size(); }
+    std::size_t size() const { return members_.size() + server_assignment_.size(); }
     Head head() const;
     std::string_view state() const;
     DescribeGroupsResponse::Group describe() const;
-    void join(const JoinGroupRequest& request, const Origin& origin, Survey& survey, const Context& context);
+    void join(const JoinGroupRequest& request, const Origin& origin, StepInputs& inputs, const Context& context);
     void sync(SyncGroupRequest request, Ticket ticket, const Context& context);
-    Code heartbeat(const Claim& claim, Survey& survey, const Context& context);
+    Code heartbeat(const Claim& claim, StepInputs& inputs, const Context& context);
     Code leave(const Claim& claim, const Context& context);
     // A join gives the group the wanted type, if that is possible. REQUIRES: the beat has a member id.
-    BeatReply heartbeat(GroupType wanted, const Beat& beat, const Origin& origin, Survey& survey,
+    BeatReply heartbeat(GroupType wanted, const Beat& beat, const Origin& origin, StepInputs& inputs,
                         const Context& context);
 
     const GroupSettings& settings() const { return settings_; }
@@ -96,7 +96,7 @@ public:
     void forget_topic(std::uint64_t topic_id);
 
     // Begins or ends a transaction here. An older number changes nothing; a begin then gets kInvalidTxnState.
-    Code perform(const Errand& errand, const Context& context);
+    Code perform(const TransactionMarker& marker, const Context& context);
     // Like commit(), but the offsets wait for the producer's open transaction. See TransactionalId for `connection`.
     Code commit_later(Producer producer, std::int64_t connection, const Claim& claim, std::span<OffsetEdit> edits,
                       const Context& context);
@@ -106,7 +106,7 @@ public:
     const std::map<std::int64_t, Pending>& pending() const { return pending_; }
 
     // Nothing expires before due(). Call tick() then.
-    Time due() const { return std::min({members_.due(), roster_.due(), check_at_}); }
+    Time due() const { return std::min({members_.due(), server_assignment_.due(), check_at_}); }
     void tick(const Context& context);
 
     // Neither sets the change's key or time. The first change of a group replaces all earlier state.
@@ -128,11 +128,11 @@ private:
     };
 
     std::optional<std::set<std::string>> subscriptions() const;
-    void convert(Membership members, Roster roster);
+    void convert(Membership members, ServerAssignment server_assignment);
     void return_to_classic(const Context& context);
-    BeatReply found_roster(GroupType wanted, const Beat& beat, const Origin& origin, Survey& survey,
-                           const Context& context);
-    Code allow_in_roster(const Claim& claim, std::span<const OffsetEdit> edits) const;
+    BeatReply begin_server_assignment(GroupType wanted, const Beat& beat, const Origin& origin, StepInputs& inputs,
+                                      const Context& context);
+    Code allow_assigned_commit(const Claim& claim, std::span<const OffsetEdit> edits) const;
     Refusal check_starts(const Starts& starts, const Context& context) const;
     void put_starts(const Starts& starts, const Context& context);
     void weigh_terms();
@@ -150,7 +150,7 @@ private:
     void expire_pending(const Context& context);
 
     Membership members_;
-    Roster roster_;
+    ServerAssignment server_assignment_;
     GroupSettings settings_;
     Starts starts_;
     std::size_t terms_weight_ = 0;  // of those two

@@ -30,15 +30,15 @@ bool has_topic(const auto& topics, const std::string& name) {
 Head Group::head() const {
     if (type() == GroupType::kClassic) return members_.head();
     return {size() == 0 ? Phase::kEmpty : Phase::kStable,
-            roster_.head().epoch,
+            server_assignment_.head().epoch,
             std::string{to_string(type())},
-            size() == 0 ? "" : std::string{roster_.assignor()},
+            size() == 0 ? "" : std::string{server_assignment_.assignor()},
             "",
-            roster_.head().empty_since};
+            server_assignment_.head().empty_since};
 }
 
 std::string_view Group::state() const {
-    return type() == GroupType::kClassic ? to_string(members_.head().phase) : roster_.state();
+    return type() == GroupType::kClassic ? to_string(members_.head().phase) : server_assignment_.state();
 }
 
 DescribeGroupsResponse::Group Group::describe() const {
@@ -50,62 +50,63 @@ DescribeGroupsResponse::Group Group::describe() const {
             std::string{to_string(phase)},
             shown.protocol_type,
             shown.protocol,
-            roster_.describe_as_classic()};
+            server_assignment_.describe_as_classic()};
 }
 
 std::optional<std::set<std::string>> Group::subscriptions() const {
-    return type() == GroupType::kClassic ? members_.subscriptions() : roster_.subscriptions();
+    return type() == GroupType::kClassic ? members_.subscriptions() : server_assignment_.subscriptions();
 }
 
-void Group::convert(Membership members, Roster roster) {
+void Group::convert(Membership members, ServerAssignment server_assignment) {
     members_ = std::move(members);
-    roster_ = std::move(roster);
-    roster_.set_pace(pace_of(settings_, type()));
+    server_assignment_ = std::move(server_assignment);
+    server_assignment_.set_pace(pace_of(settings_, type()));
     is_converted_ = true;
 }
 
 void Group::return_to_classic(const Context& context) {
-    if (roster_.size() == 0) return;
-    if (std::optional<Membership> classic = roster_.to_classic(context)) convert(std::move(*classic), {});
+    if (server_assignment_.size() == 0) return;
+    if (std::optional<Membership> classic = server_assignment_.to_classic(context)) convert(std::move(*classic), {});
 }
 
-void Group::join(const JoinGroupRequest& request, const Origin& origin, Survey& survey, const Context& context) {
-    if (!survey.may_store()) return;
+void Group::join(const JoinGroupRequest& request, const Origin& origin, StepInputs& inputs, const Context& context) {
+    if (!inputs.may_store()) return;
     // An empty group takes either protocol.
-    if (std::optional<Membership> classic = roster_.to_classic(context)) convert(std::move(*classic), {});
+    if (std::optional<Membership> classic = server_assignment_.to_classic(context)) convert(std::move(*classic), {});
     if (type() == GroupType::kClassic) return members_.join(request, origin, context);
-    JoinGroupResponse reply = roster_.join(request, origin, survey, context);
-    if (!survey.has_need()) members_.add_reply({origin.ticket, std::move(reply)});
+    JoinGroupResponse reply = server_assignment_.join(request, origin, inputs, context);
+    if (!inputs.has_need()) members_.add_reply({origin.ticket, std::move(reply)});
 }
 
 void Group::sync(SyncGroupRequest request, Ticket ticket, const Context& context) {
     if (type() == GroupType::kClassic) return members_.sync(std::move(request), ticket, context);
-    SyncGroupResponse reply = roster_.sync(request, context.now);
+    SyncGroupResponse reply = server_assignment_.sync(request, context.now);
     return_to_classic(context);
     members_.add_reply({ticket, std::move(reply)});
 }
 
-Code Group::heartbeat(const Claim& claim, Survey& survey, const Context& context) {
+Code Group::heartbeat(const Claim& claim, StepInputs& inputs, const Context& context) {
     return type() == GroupType::kClassic ? members_.heartbeat(claim, context.now)
-                                         : roster_.heartbeat(claim, survey, context);
+                                         : server_assignment_.heartbeat(claim, inputs, context);
 }
 
 Code Group::leave(const Claim& claim, const Context& context) {
-    const Code code = type() == GroupType::kClassic ? members_.leave(claim, context) : roster_.leave(claim, context);
+    const Code code =
+        type() == GroupType::kClassic ? members_.leave(claim, context) : server_assignment_.leave(claim, context);
     return_to_classic(context);
     return code;
 }
 
-Code Group::allow_in_roster(const Claim& claim, std::span<const OffsetEdit> edits) const {
+Code Group::allow_assigned_commit(const Claim& claim, std::span<const OffsetEdit> edits) const {
     std::vector<PartitionKey> partitions;
     for (const OffsetEdit& edit : edits) {
         if (edit.code == Code::kNone) partitions.push_back(edit.partition);
     }
-    return roster_.allow_commit(claim, partitions);
+    return server_assignment_.allow_commit(claim, partitions);
 }
 
-BeatReply Group::found_roster(GroupType wanted, const Beat& beat, const Origin& origin, Survey& survey,
-                              const Context& context) {
+BeatReply Group::begin_server_assignment(GroupType wanted, const Beat& beat, const Origin& origin, StepInputs& inputs,
+                                         const Context& context) {
     if (type() == GroupType::kShare || (wanted == GroupType::kShare && !is_unused()))
         return {0, Code::kGroupIdNotFound, "a group of another type has this id; use another group.id"};
     // Every client joins again after this code, for example once a recovery has lost its group.
@@ -116,45 +117,45 @@ BeatReply Group::found_roster(GroupType wanted, const Beat& beat, const Origin& 
     if (!names) return foreign;
     // The assignments are valid only in a stable group.
     if (size() > 0 && members_.head().phase != Phase::kStable) return {0, Code::kCoordinatorLoadInProgress};
-    if (std::exchange(survey.classic_names, *names) != *names) survey.lookup = Survey::Lookup::kNotDone;
+    if (std::exchange(inputs.classic_names, *names) != *names) inputs.lookup = StepInputs::Lookup::kNotDone;
 
-    Roster next{wanted, members_.head().generation, context};
+    ServerAssignment next{wanted, members_.head().generation, context};
     next.set_pace(pace_of(settings_, wanted));
-    if (size() > 0 && !next.inherit(members_, survey.classic_topics, context)) return foreign;
-    BeatReply reply = next.heartbeat(beat, origin, survey, context);
-    if (reply.error_code != Code::kNone || survey.has_need()) return reply;
+    if (size() > 0 && !next.inherit(members_, inputs.classic_topics, context)) return foreign;
+    BeatReply reply = next.heartbeat(beat, origin, inputs, context);
+    if (reply.error_code != Code::kNone || inputs.has_need()) return reply;
     if (next.weight() - std::min(next.weight(), members_.weight()) > context.room)
         return {0, Code::kGroupMaxSizeReached};
     convert({}, std::move(next));
     return reply;
 }
 
-BeatReply Group::heartbeat(GroupType wanted, const Beat& beat, const Origin& origin, Survey& survey,
+BeatReply Group::heartbeat(GroupType wanted, const Beat& beat, const Origin& origin, StepInputs& inputs,
                            const Context& context) {
     Starts fresh;
-    if (wanted == GroupType::kShare && survey.lookup == Survey::Lookup::kDone) {
-        for (const auto& [id, topic] : survey.topics) {
+    if (wanted == GroupType::kShare && inputs.lookup == StepInputs::Lookup::kDone) {
+        for (const auto& [id, topic] : inputs.topics) {
             if (starts_.contains(id)) continue;
-            if (!survey.starts.contains(id)) return {0, Code::kCoordinatorLoadInProgress};
-            fresh[id] = survey.starts.at(id);
+            if (!inputs.starts.contains(id)) return {0, Code::kCoordinatorLoadInProgress};
+            fresh[id] = inputs.starts.at(id);
         }
         // With Kafka's defaults, a lost group would skip its backlog, and lose its order.
         if (!fresh.empty() && context.may_lack_groups && !settings_.contains(kStartSetting) &&
-            (starts_.empty() || !survey.is_repeated)) {
+            (starts_.empty() || !inputs.is_repeated)) {
             return {0, Code::kInvalidRequest,
                     "a recovery, a restore or an accepted loss may have taken this share group or one of its topics; "
                     "run 'millrace group create --share', or set its share.auto.offset.reset"};
         }
-        if (!fresh.empty() && !survey.may_store()) return {};
+        if (!fresh.empty() && !inputs.may_store()) return {};
         if (const Refusal refusal = check_starts(fresh, context)) return {0, refusal.code, refusal.why};
     }
-    BeatReply reply = type() == wanted ? roster_.heartbeat(beat, origin, survey, context)
-                                       : found_roster(wanted, beat, origin, survey, context);
-    if (wanted == GroupType::kShare && survey.need == Survey::Need::kTopics) {
-        survey.share = share_settings(settings_);
-        for (const auto& [id, topic] : starts_) survey.started.insert(id);
+    BeatReply reply = type() == wanted ? server_assignment_.heartbeat(beat, origin, inputs, context)
+                                       : begin_server_assignment(wanted, beat, origin, inputs, context);
+    if (wanted == GroupType::kShare && inputs.need == StepInputs::Need::kTopics) {
+        inputs.share = share_settings(settings_);
+        for (const auto& [id, topic] : starts_) inputs.started.insert(id);
     }
-    if (reply.error_code != Code::kNone || survey.has_need()) return reply;
+    if (reply.error_code != Code::kNone || inputs.has_need()) return reply;
     put_starts(fresh, context);
     if (beat.member_epoch < 0) return_to_classic(context);
     return reply;
@@ -174,7 +175,7 @@ Refusal Group::check_starts(const Starts& starts, const Context& context) const 
 
 void Group::put_starts(const Starts& starts, const Context& context) {
     if (starts.empty()) return;
-    const std::int64_t number = roster_.next_reset(context);
+    const std::int64_t number = server_assignment_.next_reset(context);
     for (const auto& [id, topic] : starts) {
         TopicStarts& own = starts_[id];
         own.name = topic.name;
@@ -211,7 +212,7 @@ Refusal Group::configure(const GroupSettings& changes, const Context& context) {
     if (settings_weight(next) - std::min(settings_weight(next), settings_weight(settings_)) > context.offset_room)
         return {Code::kGroupMaxSizeReached};
     change_.settings = settings_ = std::move(next);
-    roster_.set_pace(pace_of(settings_, type()));
+    server_assignment_.set_pace(pace_of(settings_, type()));
     weigh_terms();
     return {};
 }

@@ -33,22 +33,23 @@ void Group::set_pending(std::int64_t producer, std::optional<Pending> pending) {
     pending_[producer] = change_.pending[producer] = std::move(*pending);
 }
 
-Code Group::perform(const Errand& errand, const Context& context) {
-    const std::int64_t producer = errand.producer.id;
+Code Group::perform(const TransactionMarker& marker, const Context& context) {
+    const std::int64_t producer = marker.producer.id;
     const auto found = pending_.find(producer);
-    Pending next{errand.producer.epoch, errand.number, errand.act == Act::kBegin, context.now, context.recoveries};
+    Pending next{marker.producer.epoch, marker.number, marker.type == MarkerType::kBegin, context.now,
+                 context.recoveries};
     if (found == pending_.end()) {
         // Without room no begin has succeeded, so an end need not leave its number.
         if (context.room < weight_of(next)) return next.is_open ? Code::kInvalidCommitOffsetSize : Code::kNone;
         if (!next.is_open && MR_MUTANT("transactions.group_forgets_ends")) return Code::kNone;
     } else {
         const Pending& known = found->second;
-        const bool is_same = errand.number == known.number;
-        const bool is_old = errand.number < known.number || (is_same && !known.is_open);
+        const bool is_same = marker.number == known.number;
+        const bool is_old = marker.number < known.number || (is_same && !known.is_open);
         if (is_old && !MR_MUTANT("transactions.group_ignores_numbers"))
             return next.is_open ? Code::kInvalidTxnState : Code::kNone;
         if (is_same && next.is_open) return Code::kNone;
-        const bool commits = errand.act == Act::kCommit || MR_MUTANT("transactions.abort_keeps_offsets");
+        const bool commits = marker.type == MarkerType::kCommit || MR_MUTANT("transactions.abort_keeps_offsets");
         for (const auto& [topic_id, topic] : is_same&& commits ? known.offsets : Offsets{}) {
             for (auto [index, offset] : topic.partitions) {
                 offset.committed_at = context.now;
@@ -71,7 +72,7 @@ Code Group::commit_later(Producer producer, std::int64_t connection, const Claim
     Code code = members_.allow_pending(claim);
     const bool names_member = claim.generation >= 0 || !claim.member.empty() || claim.instance;
     if (type() == GroupType::kShare || (type() == GroupType::kConsumer && names_member))
-        code = allow_in_roster(claim, edits);
+        code = allow_assigned_commit(claim, edits);
     // Producers know only the classic codes.
     if (code != Code::kNone) return code == Code::kStaleMemberEpoch ? Code::kIllegalGeneration : code;
     std::int64_t& newest = connections_[producer.id];
@@ -132,8 +133,8 @@ void Group::supersede(std::span<const OffsetEdit> edits) {
 
 void Group::resume(const Context& context, std::int64_t connection) {
     members_.resume(context);
-    if (type() != GroupType::kClassic) roster_.set_pace(pace_of(settings_, type()));
-    roster_.resume(context);
+    if (type() != GroupType::kClassic) server_assignment_.set_pace(pace_of(settings_, type()));
+    server_assignment_.resume(context);
     weigh_terms();
     resumed_at_ = context.now;
     for (const auto& [producer, pending] : pending_) {

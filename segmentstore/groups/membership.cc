@@ -67,7 +67,7 @@ Code Membership::check(const std::string& member, const std::optional<std::strin
         if (holder == instances_.end()) return Code::kUnknownMemberId;
         if (holder->second != member) return Code::kFencedInstanceId;
     }
-    return seats_.contains(member) ? Code::kNone : Code::kUnknownMemberId;
+    return entries_.contains(member) ? Code::kNone : Code::kUnknownMemberId;
 }
 
 Code Membership::check(const Claim& claim) const {
@@ -78,12 +78,12 @@ Code Membership::check(const Claim& claim) const {
 
 bool Membership::all_support(const std::string& protocol, const std::string& except) const {
     return std::ranges::all_of(
-        seats_, [&](const auto& one) { return one.first == except || find_protocol(one.second.member, protocol); });
+        entries_, [&](const auto& one) { return one.first == except || find_protocol(one.second.member, protocol); });
 }
 
 bool Membership::accepts(const std::string& type, const Member& member, const std::string& replaced) const {
     if (type.empty() || type.size() > kNameBytesMax || member.protocols.size() > kProtocolsMax) return false;
-    if (!seats_.empty() && type != head_.protocol_type) return false;
+    if (!entries_.empty() && type != head_.protocol_type) return false;
     return std::ranges::all_of(member.protocols,
                                [](const Protocol& one) { return one.name.size() <= kNameBytesMax; }) &&
            std::ranges::any_of(member.protocols, [&](const Protocol& one) { return all_support(one.name, replaced); });
@@ -91,14 +91,14 @@ bool Membership::accepts(const std::string& type, const Member& member, const st
 
 // Each member votes for its favourite among the common protocols. The leader's order breaks a tie.
 std::string Membership::choose_protocol() const {
-    const std::vector<Protocol>& candidates = seats_.at(head_.leader).member.protocols;
+    const std::vector<Protocol>& candidates = entries_.at(head_.leader).member.protocols;
     std::map<std::string, std::size_t> votes;
     for (const Protocol& one : candidates) {
         if (all_support(one.name, "")) votes[one.name] = 0;
     }
-    for (const auto& [id, seat] : seats_) {
+    for (const auto& [id, entry] : entries_) {
         const auto favourite =
-            std::ranges::find_if(seat.member.protocols, [&](const Protocol& one) { return votes.contains(one.name); });
+            std::ranges::find_if(entry.member.protocols, [&](const Protocol& one) { return votes.contains(one.name); });
         ++votes[favourite->name];
     }
     return std::ranges::max_element(candidates, {}, [&](const Protocol& one) { return votes[one.name]; })->name;
@@ -106,7 +106,7 @@ std::string Membership::choose_protocol() const {
 
 Time Membership::longest_rebalance() const {
     Time longest = kRebalanceTimeoutMin;
-    for (const auto& [id, seat] : seats_) longest = std::max(longest, seat.member.rebalance_timeout);
+    for (const auto& [id, entry] : entries_) longest = std::max(longest, entry.member.rebalance_timeout);
     return longest;
 }
 
@@ -135,7 +135,7 @@ void Membership::join(const JoinGroupRequest& request, const Origin& origin, con
 Code Membership::admit(Member member, const std::string& type, const Origin& origin, const Context& context) {
     const bool is_invited = !member.id.empty();
     if (!is_invited) member.id = new_member_id(member.instance.value_or(member.client_id), context.random);
-    if (weight_of(member) > context.room || (!is_invited && seats_.size() + invited_.size() >= kMembersMax))
+    if (weight_of(member) > context.room || (!is_invited && entries_.size() + invited_.size() >= kMembersMax))
         return Code::kGroupMaxSizeReached;
     if (is_invited) {
         invited_.erase(member.id);
@@ -149,7 +149,7 @@ Code Membership::admit(Member member, const std::string& type, const Origin& ori
         return Code::kNone;
     }
     head_.protocol_type = type;
-    if (seats_.empty()) head_.leader = member.id;
+    if (entries_.empty()) head_.leader = member.id;
     put(std::move(member)).join = origin.ticket;
     if (head_.phase == Phase::kEmpty && context.rules.initial_delay > Time{0}) first_join_ = context.now;
     if (head_.phase != Phase::kStable || !MR_MUTANT("groups.join_without_rebalance")) begin_rebalance(context);
@@ -159,18 +159,18 @@ Code Membership::admit(Member member, const std::string& type, const Origin& ori
 }
 
 Code Membership::rejoin(Member member, Ticket ticket, const Context& context) {
-    Seat& seat = seats_.at(member.id);
+    MemberEntry& entry = entries_.at(member.id);
     // A member that has missed its reply gets it again. But a leader joins a stable group to ask for a rebalance.
     const bool repeats = head_.phase == Phase::kSyncing || (head_.phase == Phase::kStable && member.id != head_.leader);
-    if (repeats && member.protocols == seat.member.protocols) {
-        renew(seat, context.now);
+    if (repeats && member.protocols == entry.member.protocols) {
+        renew(entry, context.now);
         replies_.push_back({ticket, join_reply(member.id)});
         return Code::kNone;
     }
-    member.instance = seat.member.instance;
-    member.assignment = seat.member.assignment;
-    if (grows_beyond(weight_of(seat.member), weight_of(member), context.reserve)) return Code::kGroupMaxSizeReached;
-    fail_join(seat.join, Code::kRebalanceInProgress, member.id);
+    member.instance = entry.member.instance;
+    member.assignment = entry.member.assignment;
+    if (grows_beyond(weight_of(entry.member), weight_of(member), context.reserve)) return Code::kGroupMaxSizeReached;
+    fail_join(entry.join, Code::kRebalanceInProgress, member.id);
     put(std::move(member)).join = ticket;
     begin_rebalance(context);
     return Code::kNone;
@@ -178,7 +178,7 @@ Code Membership::rejoin(Member member, Ticket ticket, const Context& context) {
 
 // A static member that starts again takes over its old share, and fences its predecessor.
 Code Membership::replace_static(Member member, const Origin& origin, const Context& context) {
-    const auto old = seats_.find(instances_.at(*member.instance));
+    const auto old = entries_.find(instances_.at(*member.instance));
     member.id = new_member_id(*member.instance, context.random);
     member.assignment = old->second.member.assignment;
     if (grows_beyond(weight_of(old->second.member), weight_of(member), context.reserve))
@@ -188,13 +188,13 @@ Code Membership::replace_static(Member member, const Origin& origin, const Conte
     const std::string old_leader = head_.leader;
     if (head_.leader == old->first) head_.leader = member.id;
     remove(old, Code::kFencedInstanceId);
-    Seat& seat = put(std::move(member));
+    MemberEntry& entry = put(std::move(member));
     if (head_.phase == Phase::kStable && reads_the_same && choose_protocol() == head_.protocol) {
-        renew(seat, context.now);
-        JoinGroupResponse reply = join_reply(seat.member.id);
+        renew(entry, context.now);
+        JoinGroupResponse reply = join_reply(entry.member.id);
         if (origin.version >= kFirstWithSkipAssignment) {
             // Only a member that knows that it leads watches for new partitions.
-            reply.skip_assignment = seat.member.id == head_.leader;
+            reply.skip_assignment = entry.member.id == head_.leader;
         } else {
             // If the member knew that it leads, it would compute shares that a stable group ignores.
             reply.leader = old_leader;
@@ -203,14 +203,14 @@ Code Membership::replace_static(Member member, const Origin& origin, const Conte
         replies_.push_back({origin.ticket, std::move(reply)});
         return Code::kNone;
     }
-    seat.join = origin.ticket;
+    entry.join = origin.ticket;
     begin_rebalance(context);
     return Code::kNone;
 }
 
 void Membership::sync(SyncGroupRequest request, Ticket ticket, const Context& context) {
     Code code = check({request.member_id, request.group_instance_id, request.generation_id});
-    // A group that has just come back from a roster has no protocol yet.
+    // A group that has just come back from server-side assignment has no protocol yet.
     if (code == Code::kNone && head_.protocol.empty() && head_.phase == Phase::kJoining)
         code = Code::kRebalanceInProgress;
     if (code == Code::kNone && (request.protocol_type.value_or(head_.protocol_type) != head_.protocol_type ||
@@ -219,24 +219,25 @@ void Membership::sync(SyncGroupRequest request, Ticket ticket, const Context& co
     if (code == Code::kNone && head_.phase == Phase::kJoining) code = Code::kRebalanceInProgress;
     if (code != Code::kNone) return fail_sync(ticket, code);
 
-    Seat& seat = seats_.at(request.member_id);
-    fail_sync(seat.sync, Code::kRebalanceInProgress);
-    seat.sync = ticket;
-    seat.owes_sync = false;
+    MemberEntry& entry = entries_.at(request.member_id);
+    fail_sync(entry.sync, Code::kRebalanceInProgress);
+    entry.sync = ticket;
+    entry.owes_sync = false;
     const bool leads = request.member_id == head_.leader;
     if (head_.phase == Phase::kStable || (!leads && MR_MUTANT("groups.sync_before_leader")))
-        answer_sync(seat, context.now);
+        answer_sync(entry, context.now);
     else if (leads)
-        assign(std::move(request.assignments), seat, context);
+        assign(std::move(request.assignments), entry, context);
 }
 
-void Membership::assign(std::vector<SyncGroupRequest::Assignment> assignments, Seat& leader, const Context& context) {
+void Membership::assign(std::vector<SyncGroupRequest::Assignment> assignments, MemberEntry& leader,
+                        const Context& context) {
     std::map<std::string, Bytes> shares;
     for (auto& one : assignments) shares[one.member_id] = std::move(one.assignment);
     std::size_t before = 0;
     std::size_t after = 0;
-    for (const auto& [id, seat] : seats_) {
-        before += seat.member.assignment.size();
+    for (const auto& [id, entry] : entries_) {
+        before += entry.member.assignment.size();
         after += shares[id].size();
     }
     if (grows_beyond(before, after, context.reserve)) {
@@ -247,16 +248,16 @@ void Membership::assign(std::vector<SyncGroupRequest::Assignment> assignments, S
     }
     weight_ = weight_ - before + after;
     head_.phase = Phase::kStable;
-    for (auto& [id, seat] : seats_) {
-        if (seat.member.assignment != shares[id] && !MR_MUTANT("groups.shares_not_stored")) changed_.insert(id);
-        seat.member.assignment = std::move(shares[id]);
-        if (seat.sync != 0) answer_sync(seat, context.now);
+    for (auto& [id, entry] : entries_) {
+        if (entry.member.assignment != shares[id] && !MR_MUTANT("groups.shares_not_stored")) changed_.insert(id);
+        entry.member.assignment = std::move(shares[id]);
+        if (entry.sync != 0) answer_sync(entry, context.now);
     }
 }
 
 Code Membership::heartbeat(const Claim& claim, Time now) {
     if (const Code code = check(claim); code != Code::kNone) return code;
-    if (!MR_MUTANT("groups.heartbeat_renews_nothing")) renew(seats_.at(claim.member), now);
+    if (!MR_MUTANT("groups.heartbeat_renews_nothing")) renew(entries_.at(claim.member), now);
     return head_.phase == Phase::kJoining ? Code::kRebalanceInProgress : Code::kNone;
 }
 
@@ -265,7 +266,7 @@ Code Membership::allow_commit(const Claim& claim, Time now) {
     if (const Code code = check(claim); code != Code::kNone) return code;
     // The member has the new generation, but does not know its share yet.
     if (head_.phase == Phase::kSyncing) return Code::kRebalanceInProgress;
-    renew(seats_.at(claim.member), now);
+    renew(entries_.at(claim.member), now);
     return Code::kNone;
 }
 
@@ -283,7 +284,7 @@ Code Membership::leave(const Claim& claim, const Context& context) {
     const auto holder = claim.member.empty() && claim.instance ? instances_.find(*claim.instance) : instances_.end();
     const std::string id = holder == instances_.end() ? claim.member : holder->second;
     if (const Code code = check(id, claim.instance); code != Code::kNone) return code;
-    remove(seats_.find(id), Code::kUnknownMemberId);
+    remove(entries_.find(id), Code::kUnknownMemberId);
     begin_rebalance(context);
     return Code::kNone;
 }
@@ -293,54 +294,55 @@ void Membership::tick(const Context& context) {
     if (now < due_) return;
     weight_ -= kInvitationWeight * std::erase_if(invited_, [now](const auto& one) { return one.second <= now; });
     const bool is_late = deadline_ <= now;
-    const std::size_t before = seats_.size();
-    for (auto next = seats_.begin(); next != seats_.end();) {
+    const std::size_t before = entries_.size();
+    for (auto next = entries_.begin(); next != entries_.end();) {
         const auto one = next++;
-        const Seat& seat = one->second;
-        if (seat.join != 0 || seat.sync != 0) continue;
+        const MemberEntry& entry = one->second;
+        if (entry.join != 0 || entry.sync != 0) continue;
         // A static member may miss a rebalance, and keeps its place until its session ends.
-        const bool lags = head_.phase == Phase::kJoining ? !seat.member.instance : seat.owes_sync;
-        if (seat.expires <= now || (is_late && lags)) remove(one, Code::kUnknownMemberId);
+        const bool lags = head_.phase == Phase::kJoining ? !entry.member.instance : entry.owes_sync;
+        if (entry.expires <= now || (is_late && lags)) remove(one, Code::kUnknownMemberId);
     }
     if (is_late) deadline_ = Time::max();
     if (head_.phase == Phase::kJoining && is_late)
         end_joins(context);
-    else if (seats_.size() < before && !(MR_MUTANT("groups.expiry_without_rebalance") && seats_.contains(head_.leader)))
+    else if (entries_.size() < before &&
+             !(MR_MUTANT("groups.expiry_without_rebalance") && entries_.contains(head_.leader)))
         begin_rebalance(context);
     else
         try_to_end_joins(context);
 
     due_ = deadline_;
     for (const auto& [id, expires] : invited_) due_ = std::min(due_, expires);
-    for (const auto& [id, seat] : seats_) {
-        if (seat.join == 0 && seat.sync == 0) due_ = std::min(due_, seat.expires);
+    for (const auto& [id, entry] : entries_) {
+        if (entry.join == 0 && entry.sync == 0) due_ = std::min(due_, entry.expires);
     }
 }
 
-Membership::Seat& Membership::put(Member member) {
-    const auto [place, is_new] = seats_.try_emplace(member.id);
-    Seat& seat = place->second;
-    if (!is_new && seat.member == member) return seat;
-    weight_ += weight_of(member) - (is_new ? 0 : weight_of(seat.member));
+Membership::MemberEntry& Membership::put(Member member) {
+    const auto [place, is_new] = entries_.try_emplace(member.id);
+    MemberEntry& entry = place->second;
+    if (!is_new && entry.member == member) return entry;
+    weight_ += weight_of(member) - (is_new ? 0 : weight_of(entry.member));
     if (member.instance) instances_[*member.instance] = member.id;
     changed_.insert(member.id);
-    seat.member = std::move(member);
-    return seat;
+    entry.member = std::move(member);
+    return entry;
 }
 
-void Membership::remove(Seats::iterator seat, Code code) {
-    const Member& member = seat->second.member;
-    fail_join(seat->second.join, code, member.id);
-    fail_sync(seat->second.sync, code);
+void Membership::remove(MemberEntries::iterator entry, Code code) {
+    const Member& member = entry->second.member;
+    fail_join(entry->second.join, code, member.id);
+    fail_sync(entry->second.sync, code);
     weight_ -= weight_of(member);
     if (member.instance) instances_.erase(*member.instance);
     changed_.insert(member.id);
-    seats_.erase(seat);
+    entries_.erase(entry);
 }
 
-void Membership::renew(Seat& seat, Time now) {
-    seat.expires = now + seat.member.session_timeout;
-    due_ = std::min(due_, seat.expires);
+void Membership::renew(MemberEntry& entry, Time now) {
+    entry.expires = now + entry.member.session_timeout;
+    due_ = std::min(due_, entry.expires);
 }
 
 void Membership::set_deadline(Time when) {
@@ -350,9 +352,9 @@ void Membership::set_deadline(Time when) {
 
 void Membership::begin_rebalance(const Context& context) {
     if (std::exchange(head_.phase, Phase::kJoining) != Phase::kJoining) {
-        for (auto& [id, seat] : seats_) {
-            if (seat.sync != 0) renew(seat, context.now);
-            fail_sync(seat.sync, Code::kRebalanceInProgress);
+        for (auto& [id, entry] : entries_) {
+            if (entry.sync != 0) renew(entry, context.now);
+            fail_sync(entry.sync, Code::kRebalanceInProgress);
         }
         set_deadline(context.now + longest_rebalance());
     }
@@ -360,31 +362,31 @@ void Membership::begin_rebalance(const Context& context) {
 }
 
 void Membership::try_to_end_joins(const Context& context) {
-    if (head_.phase != Phase::kJoining || !invited_.empty() || (first_join_ && !seats_.empty())) return;
-    if (std::ranges::all_of(seats_, [](const auto& one) { return one.second.join != 0; }) ||
+    if (head_.phase != Phase::kJoining || !invited_.empty() || (first_join_ && !entries_.empty())) return;
+    if (std::ranges::all_of(entries_, [](const auto& one) { return one.second.join != 0; }) ||
         MR_MUTANT("groups.generation_without_all"))
         end_joins(context);
 }
 
 void Membership::end_joins(const Context& context) {
     first_join_.reset();
-    set_deadline(seats_.empty() ? Time::max() : context.now + longest_rebalance());
-    const auto joined = std::ranges::find_if(seats_, [](const auto& one) { return one.second.join != 0; });
-    if (joined == seats_.end() && !seats_.empty()) return;
+    set_deadline(entries_.empty() ? Time::max() : context.now + longest_rebalance());
+    const auto joined = std::ranges::find_if(entries_, [](const auto& one) { return one.second.join != 0; });
+    if (joined == entries_.end() && !entries_.empty()) return;
     head_.generation = head_.generation == INT32_MAX ? 1 : head_.generation + 1;
-    if (seats_.empty()) {
+    if (entries_.empty()) {
         head_ = {Phase::kEmpty, head_.generation, head_.protocol_type, "", "", context.now};
         return;
     }
-    if (const auto leader = seats_.find(head_.leader); leader == seats_.end() || leader->second.join == 0)
+    if (const auto leader = entries_.find(head_.leader); leader == entries_.end() || leader->second.join == 0)
         head_.leader = joined->first;
     head_.phase = Phase::kSyncing;
     head_.protocol = choose_protocol();
-    for (auto& [id, seat] : seats_) {
-        seat.owes_sync = true;
-        if (seat.join == 0) continue;
-        renew(seat, context.now);
-        replies_.push_back({std::exchange(seat.join, 0), join_reply(id)});
+    for (auto& [id, entry] : entries_) {
+        entry.owes_sync = true;
+        if (entry.join == 0) continue;
+        renew(entry, context.now);
+        replies_.push_back({std::exchange(entry.join, 0), join_reply(id)});
     }
 }
 
@@ -401,15 +403,15 @@ JoinGroupResponse Membership::join_reply(const std::string& member) const {
     JoinGroupResponse reply{0,     Code::kNone, head_.generation, head_.protocol_type, head_.protocol, head_.leader,
                             member};
     if (member != head_.leader) return reply;
-    for (const auto& [id, seat] : seats_)
-        reply.members.push_back({id, seat.member.instance, find_protocol(seat.member, head_.protocol)->metadata});
+    for (const auto& [id, entry] : entries_)
+        reply.members.push_back({id, entry.member.instance, find_protocol(entry.member, head_.protocol)->metadata});
     return reply;
 }
 
-void Membership::answer_sync(Seat& seat, Time now) {
-    renew(seat, now);
-    replies_.push_back({std::exchange(seat.sync, 0), SyncGroupResponse{0, Code::kNone, head_.protocol_type,
-                                                                       head_.protocol, seat.member.assignment}});
+void Membership::answer_sync(MemberEntry& entry, Time now) {
+    renew(entry, now);
+    replies_.push_back({std::exchange(entry.sync, 0), SyncGroupResponse{0, Code::kNone, head_.protocol_type,
+                                                                        head_.protocol, entry.member.assignment}});
 }
 
 DescribeGroupsResponse::Group Membership::describe() const {
@@ -417,8 +419,8 @@ DescribeGroupsResponse::Group Membership::describe() const {
     DescribeGroupsResponse::Group group{.group_state = std::string{to_string(head_.phase)},
                                         .protocol_type = head_.protocol_type,
                                         .protocol_data = is_stable ? head_.protocol : ""};
-    for (const auto& [id, seat] : seats_) {
-        const Member& member = seat.member;
+    for (const auto& [id, entry] : entries_) {
+        const Member& member = entry.member;
         group.members.push_back({id, member.instance, member.client_id, member.host});
         if (!is_stable) continue;
         group.members.back().member_metadata = find_protocol(member, head_.protocol)->metadata;
@@ -429,8 +431,8 @@ DescribeGroupsResponse::Group Membership::describe() const {
 
 std::optional<std::set<std::string>> Membership::subscriptions() const {
     std::set<std::string> all;
-    for (const auto& [id, seat] : seats_) {
-        auto topics = head_.protocol_type == kConsumerType ? topics_of(seat.member) : std::nullopt;
+    for (const auto& [id, entry] : entries_) {
+        auto topics = head_.protocol_type == kConsumerType ? topics_of(entry.member) : std::nullopt;
         if (!topics) return std::nullopt;
         all.merge(*topics);
     }
@@ -441,8 +443,8 @@ void Membership::take_change(Change& change) {
     if (head_ != stored_head_ && (head_.phase != Phase::kSyncing || !MR_MUTANT("groups.generation_not_stored")))
         change.head = stored_head_ = head_;
     for (const std::string& id : std::exchange(changed_, {})) {
-        if (const auto seat = seats_.find(id); seat != seats_.end())
-            change.members.push_back(seat->second.member);
+        if (const auto entry = entries_.find(id); entry != entries_.end())
+            change.members.push_back(entry->second.member);
         else
             change.removed_members.push_back(id);
     }
@@ -450,13 +452,13 @@ void Membership::take_change(Change& change) {
 
 void Membership::save(Change& change) const {
     change.head = head_;
-    for (const auto& [id, seat] : seats_) change.members.push_back(seat.member);
+    for (const auto& [id, entry] : entries_) change.members.push_back(entry.member);
 }
 
 void Membership::apply(Change& change) {
     if (change.head) stored_head_ = head_ = std::move(*change.head);
     for (const std::string& id : change.removed_members) {
-        if (const auto seat = seats_.find(id); seat != seats_.end()) remove(seat, Code::kNone);
+        if (const auto entry = entries_.find(id); entry != entries_.end()) remove(entry, Code::kNone);
     }
     for (Member& member : change.members) put(std::move(member));
     changed_.clear();
@@ -465,25 +467,25 @@ void Membership::apply(Change& change) {
 void Membership::resume(const Context& context) {
     const auto is_common = [this](const Protocol& one) { return all_support(one.name, ""); };
     const auto is_indexed = [this](const auto& one) {
-        const auto seat = seats_.find(one.second);
-        return seat != seats_.end() && seat->second.member.instance == one.first;
+        const auto entry = entries_.find(one.second);
+        return entry != entries_.end() && entry->second.member.instance == one.first;
     };
     bool is_whole = std::ranges::all_of(instances_, is_indexed);
     if (head_.phase == Phase::kEmpty)
-        is_whole = is_whole && seats_.empty();
+        is_whole = is_whole && entries_.empty();
     else if (head_.phase != Phase::kJoining)
-        is_whole = is_whole && seats_.contains(head_.leader) && all_support(head_.protocol, "");
-    else if (!seats_.empty())
-        is_whole = is_whole && std::ranges::any_of(seats_.begin()->second.member.protocols, is_common);
+        is_whole = is_whole && entries_.contains(head_.leader) && all_support(head_.protocol, "");
+    else if (!entries_.empty())
+        is_whole = is_whole && std::ranges::any_of(entries_.begin()->second.member.protocols, is_common);
     if (!is_whole) {
         // A recovery has kept only a part of the changes. The members join again.
-        while (!seats_.empty()) remove(seats_.begin(), Code::kNone);
+        while (!entries_.empty()) remove(entries_.begin(), Code::kNone);
         instances_.clear();
         head_.phase = Phase::kJoining;
     }
-    for (auto& [id, seat] : seats_) {
-        renew(seat, MR_MUTANT("groups.sessions_not_renewed") ? Time{0} : context.now);
-        seat.owes_sync = head_.phase == Phase::kSyncing;
+    for (auto& [id, entry] : entries_) {
+        renew(entry, MR_MUTANT("groups.sessions_not_renewed") ? Time{0} : context.now);
+        entry.owes_sync = head_.phase == Phase::kSyncing;
     }
     if (head_.phase != Phase::kEmpty) set_deadline(context.now + longest_rebalance());
     try_to_end_joins(context);

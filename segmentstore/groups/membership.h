@@ -94,12 +94,12 @@ public:
     // No timeout passes before due(). Call tick() then.
     Time due() const { return due_; }
     void tick(const Context& context);
-    // A roster answers its classic members through this queue too.
+    // A ServerAssignment answers its classic members through this queue too.
     void add_reply(Reply reply) { replies_.push_back(std::move(reply)); }
     std::vector<Reply> take_replies() { return std::exchange(replies_, {}); }
 
     const Head& head() const { return head_; }
-    std::size_t size() const { return seats_.size(); }
+    std::size_t size() const { return entries_.size(); }
     // Whether the group has no member, and expects none.
     bool is_vacant() const { return head_.phase == Phase::kEmpty && invited_.empty(); }
     std::size_t weight() const { return weight_; }
@@ -115,14 +115,14 @@ public:
     void resume(const Context& context);
 
 private:
-    struct Seat {
+    struct MemberEntry {
         Member member;
         Time expires{0};  // does not apply while a request waits
         Ticket join = 0;
         Ticket sync = 0;
         bool owes_sync = false;
     };
-    using Seats = std::map<std::string, Seat>;
+    using MemberEntries = std::map<std::string, MemberEntry>;
 
     Code check(const std::string& member, const std::optional<std::string>& instance) const;
     Code check(const Claim& claim) const;
@@ -134,12 +134,12 @@ private:
     Code admit(Member member, const std::string& type, const Origin& origin, const Context& context);
     Code rejoin(Member member, Ticket ticket, const Context& context);
     Code replace_static(Member member, const Origin& origin, const Context& context);
-    void assign(std::vector<SyncGroupRequest::Assignment> assignments, Seat& leader, const Context& context);
+    void assign(std::vector<SyncGroupRequest::Assignment> assignments, MemberEntry& leader, const Context& context);
 
-    Seat& put(Member member);
+    MemberEntry& put(Member member);
     // A waiting request of the member gets `code`.
-    void remove(Seats::iterator seat, Code code);
-    void renew(Seat& seat, Time now);
+    void remove(MemberEntries::iterator entry, Code code);
+    void renew(MemberEntry& entry, Time now);
     void set_deadline(Time when);
     void begin_rebalance(const Context& context);
     void try_to_end_joins(const Context& context);
@@ -148,10 +148,10 @@ private:
     void fail_join(Ticket& ticket, Code code, const std::string& member);
     void fail_sync(Ticket& ticket, Code code);
     JoinGroupResponse join_reply(const std::string& member) const;
-    void answer_sync(Seat& seat, Time now);
+    void answer_sync(MemberEntry& entry, Time now);
 
     Head head_;
-    Seats seats_;
+    MemberEntries entries_;
     std::map<std::string, std::string> instances_;  // the member id of each static member
     std::map<std::string, Time> invited_;           // the ids sent with MEMBER_ID_REQUIRED, and when each expires
     std::size_t weight_ = 0;

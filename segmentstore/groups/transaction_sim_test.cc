@@ -42,14 +42,14 @@ struct ModelPartition {
         std::map<int, std::int64_t> records{};  // the position that each try has written
     };
 
-    Code perform(const Errand& errand) {
-        Writer& writer = writers[errand.producer.id];
-        const bool begins = errand.act == Act::kBegin;
-        if (errand.number < writer.number || (errand.number == writer.number && !writer.is_open))
+    Code perform(const TransactionMarker& marker) {
+        Writer& writer = writers[marker.producer.id];
+        const bool begins = marker.type == MarkerType::kBegin;
+        if (marker.number < writer.number || (marker.number == writer.number && !writer.is_open))
             return begins ? Code::kInvalidTxnState : Code::kNone;
-        if (errand.number == writer.number && begins) return Code::kNone;
-        if (errand.number == writer.number && errand.act == Act::kCommit) visible.merge(writer.records);
-        writer = {std::max(writer.epoch, errand.producer.epoch), errand.number, begins};
+        if (marker.number == writer.number && begins) return Code::kNone;
+        if (marker.number == writer.number && marker.type == MarkerType::kCommit) visible.merge(writer.records);
+        writer = {std::max(writer.epoch, marker.producer.epoch), marker.number, begins};
         return Code::kNone;
     }
     Code produce(Producer producer, int try_number, std::int64_t position) {
@@ -176,11 +176,11 @@ private:
             after(is_stormy_ && random_.one_in(10) ? between(20, 200) : between(2, 12),
                   [this, &owner] { sync(owner); });
         }
-        for (const Errand& errand : owner.id.take_errands()) {
-            const auto send = [this, &owner, errand] {
-                for (const Part& part : errand.parts) deliver(owner, errand, part);
+        for (const TransactionMarker& marker : owner.id.take_markers()) {
+            const auto send = [this, &owner, marker] {
+                for (const Part& part : marker.parts) deliver(owner, marker, part);
             };
-            errand.is_prepared ? send() : when_settled(owner, send);
+            marker.is_prepared ? send() : when_settled(owner, send);
         }
         if (const Time due = std::max(owner.id.due(), now_); owner.id.exists() && due < owner.timer) {
             after((owner.timer = due) - now_, [this, &owner, due] {
@@ -195,18 +195,18 @@ private:
         finish_step(owner);
         for (const Then& then : std::exchange(owner.waiting, {})) then();
     }
-    void deliver(Owner& owner, Errand errand, const Part& part) {
-        errand.parts = {part};
-        errand.scope = "s";
+    void deliver(Owner& owner, TransactionMarker marker, const Part& part) {
+        marker.parts = {part};
+        marker.scope = "s";
         const auto is_reported = std::make_shared<bool>();
-        const auto report = [this, &owner, errand, is_reported](Code code) {
+        const auto report = [this, &owner, marker, is_reported](Code code) {
             if (std::exchange(*is_reported, true)) return;
-            owner.id.report(errand, {&code, 1}, now_);
+            owner.id.report(marker, {&code, 1}, now_);
             notify(owner);
         };
         if (is_stormy_) after(150ms, [report] { report(Code::kRequestTimedOut); });
-        transmit([this, report, bytes = encode_errand(errand)] {
-            const Errand sent = decode_errand(bytes).value();
+        transmit([this, report, bytes = encode_marker(marker)] {
+            const TransactionMarker sent = decode_marker(bytes).value();
             const Code code = sent.parts[0].is_group()
                                   ? group_.perform(sent, context())
                                   : partitions_.at(static_cast<std::size_t>(sent.parts[0].index)).perform(sent);

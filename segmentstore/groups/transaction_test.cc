@@ -15,12 +15,12 @@ using namespace std::chrono_literals;
 class TransactionalIdTest : public ::testing::Test {
 protected:
     Context context() { return {rules, random, now, room, room, 0, recoveries}; }
-    // Lets every errand succeed, unless the parts are away.
+    // Lets every marker succeed, unless the parts are away.
     void deliver() {
         if (Change change = id.take_change(); !change.is_empty()) log.push_back(std::move(change));
-        for (const Errand& errand : id.take_errands()) {
-            sent.push_back(errand);
-            id.report(errand, std::vector(errand.parts.size(), answer), now);
+        for (const TransactionMarker& marker : id.take_markers()) {
+            sent.push_back(marker);
+            id.report(marker, std::vector(marker.parts.size(), answer), now);
         }
     }
     Code finish(const std::function<Code(Attempt&)>& step) {
@@ -78,7 +78,7 @@ protected:
     Code answer = Code::kNone;
     TransactionalId id;
     std::vector<Change> log;
-    std::vector<Errand> sent;
+    std::vector<TransactionMarker> sent;
 };
 
 TEST_F(TransactionalIdTest, AnUnusedIdGetsEpochZeroAndNeedsAProducerId) {
@@ -99,7 +99,7 @@ TEST_F(TransactionalIdTest, ANewInstanceAbortsAndFencesTheOld) {
     EXPECT_EQ(add(old), Code::kNone);
     const Producer next = start();
     EXPECT_EQ(next, (Producer{old.id, 2}));
-    EXPECT_EQ(sent.back().act, Act::kAbort);
+    EXPECT_EQ(sent.back().type, MarkerType::kAbort);
     EXPECT_EQ(sent.back().producer.epoch, 1);
     EXPECT_EQ(add(next), Code::kNone);
     EXPECT_EQ(add(old), Code::kProducerFenced);
@@ -166,7 +166,7 @@ TEST_F(TransactionalIdTest, TheTimeoutCountsFromTheFirstPartThroughFailovers) {
     pass(12h - 1ms);
     EXPECT_EQ(id.state(), "Ongoing");
     pass(1ms);
-    EXPECT_EQ(id.take_verdict(), Verdict::kTimedOut);
+    EXPECT_EQ(id.take_decision(), Decision::kTimedOut);
     EXPECT_EQ(sent.back().parts.size(), 2u);
     EXPECT_EQ(end(producer, true), Code::kProducerFenced);
     EXPECT_EQ(init(producer), Code::kNone);
@@ -197,7 +197,7 @@ TEST_F(TransactionalIdTest, ADecisionWaitsForItsPartsAndOutlastsEverything) {
     EXPECT_EQ(id.state(), "PrepareCommit");
     answer = Code::kUnknownTopicOrPartition;
     pass(1s);
-    EXPECT_EQ(sent.back().act, Act::kCommit);
+    EXPECT_EQ(sent.back().type, MarkerType::kCommit);
     EXPECT_EQ(end(producer, true), Code::kNone);
     EXPECT_EQ(add(producer), Code::kUnknownTopicOrPartition);
     answer = Code::kNone;
@@ -245,7 +245,7 @@ TEST_F(TransactionalIdTest, ARecoveryAbortsAndLeadsToANewProducerId) {
     EXPECT_EQ(add(producer), Code::kNone);
     ++recoveries;
     fail_over();
-    EXPECT_EQ(id.take_verdict(), Verdict::kRecovered);
+    EXPECT_EQ(id.take_decision(), Decision::kRecovered);
     EXPECT_EQ(end(producer, true), Code::kProducerFenced);
     EXPECT_EQ(init(producer), Code::kNone);
     const Producer next = id.head().producer;
@@ -257,8 +257,8 @@ TEST_F(TransactionalIdTest, ARecoveryAbortsAndLeadsToANewProducerId) {
 
 class PendingOffsetsTest : public TransactionalIdTest {
 protected:
-    Code perform(Act act, std::int64_t number, std::int16_t epoch = 0) {
-        const Code code = group.perform({act, {7, epoch}, number}, context());
+    Code perform(MarkerType type, std::int64_t number, std::int16_t epoch = 0) {
+        const Code code = group.perform({type, {7, epoch}, number}, context());
         reload();
         return code;
     }
@@ -288,16 +288,16 @@ protected:
 
 TEST_F(PendingOffsetsTest, AnOffsetIsUnstableUntilItsTransactionEnds) {
     EXPECT_EQ(commit_later(5), Code::kInvalidTxnState);
-    for (const Act act : {Act::kAbort, Act::kCommit}) {
-        const std::int64_t number = act == Act::kAbort ? 1 : 2;
-        EXPECT_EQ(perform(Act::kBegin, number), Code::kNone);
+    for (const MarkerType type : {MarkerType::kAbort, MarkerType::kCommit}) {
+        const std::int64_t number = type == MarkerType::kAbort ? 1 : 2;
+        EXPECT_EQ(perform(MarkerType::kBegin, number), Code::kNone);
         EXPECT_FALSE(group.is_unstable({1, 0}));
         EXPECT_EQ(commit_later(5), Code::kNone);
         EXPECT_TRUE(group.is_unstable({1, 0}));
         EXPECT_FALSE(group.is_unstable({1, 1}));
         EXPECT_EQ(offset(), -1);
         EXPECT_EQ(group.remove(), Code::kNonEmptyGroup);
-        EXPECT_EQ(perform(act, number), Code::kNone);
+        EXPECT_EQ(perform(type, number), Code::kNone);
         EXPECT_FALSE(group.is_unstable({1, 0}));
         EXPECT_EQ(commit_later(6), Code::kInvalidTxnState);
     }
@@ -305,13 +305,13 @@ TEST_F(PendingOffsetsTest, AnOffsetIsUnstableUntilItsTransactionEnds) {
 }
 
 TEST_F(PendingOffsetsTest, ADeposedCoordinatorAndAFencedProducerChangeNothing) {
-    EXPECT_EQ(perform(Act::kAbort, 1, 1), Code::kNone);
-    EXPECT_EQ(perform(Act::kBegin, 1), Code::kInvalidTxnState);
-    EXPECT_EQ(perform(Act::kBegin, 2, 2), Code::kNone);
+    EXPECT_EQ(perform(MarkerType::kAbort, 1, 1), Code::kNone);
+    EXPECT_EQ(perform(MarkerType::kBegin, 1), Code::kInvalidTxnState);
+    EXPECT_EQ(perform(MarkerType::kBegin, 2, 2), Code::kNone);
     EXPECT_EQ(commit_later(4, {}, 0), Code::kInvalidProducerEpoch);
     EXPECT_EQ(commit_later(5, {}, 2), Code::kNone);
-    EXPECT_EQ(perform(Act::kCommit, 1), Code::kNone);
-    EXPECT_EQ(perform(Act::kBegin, 2, 2), Code::kNone);
+    EXPECT_EQ(perform(MarkerType::kCommit, 1), Code::kNone);
+    EXPECT_EQ(perform(MarkerType::kBegin, 2, 2), Code::kNone);
     EXPECT_TRUE(group.is_unstable({1, 0}));
     EXPECT_EQ(offset(), -1);
 }
@@ -320,7 +320,7 @@ TEST_F(PendingOffsetsTest, AMemberMustHaveTheGroupsGeneration) {
     rules.initial_delay = 0s;
     group.members().join({"g", 10'000, 10'000, "", {}, "p", {{"x", {}}}}, {1}, context());
     const auto joined = std::get<JoinGroupResponse>(group.members().take_replies().at(0).message);
-    EXPECT_EQ(perform(Act::kBegin, 1), Code::kNone);
+    EXPECT_EQ(perform(MarkerType::kBegin, 1), Code::kNone);
     EXPECT_EQ(commit_later(1, {joined.member_id, {}, joined.generation_id - 1}), Code::kIllegalGeneration);
     EXPECT_EQ(commit_later(1, {"gone", {}, joined.generation_id}), Code::kUnknownMemberId);
     EXPECT_FALSE(group.is_unstable({1, 0}));
@@ -329,31 +329,31 @@ TEST_F(PendingOffsetsTest, AMemberMustHaveTheGroupsGeneration) {
 }
 
 TEST_F(PendingOffsetsTest, ALaterCommitWins) {
-    EXPECT_EQ(perform(Act::kBegin, 1), Code::kNone);
+    EXPECT_EQ(perform(MarkerType::kBegin, 1), Code::kNone);
     EXPECT_EQ(commit_later(5), Code::kNone);
     OffsetEdit edit{"t", {1, 0}, {2}};
     EXPECT_EQ(group.commit({}, {&edit, 1}, context()), Code::kNone);
     reload();
-    EXPECT_EQ(perform(Act::kCommit, 1), Code::kNone);
+    EXPECT_EQ(perform(MarkerType::kCommit, 1), Code::kNone);
     EXPECT_EQ(offset(), 2);
 }
 
 TEST_F(PendingOffsetsTest, AFullGroupRefusesBeginsAndOffsetsButNoEnd) {
     room = 0;
-    EXPECT_EQ(perform(Act::kBegin, 1), Code::kInvalidCommitOffsetSize);
-    EXPECT_EQ(perform(Act::kAbort, 1), Code::kNone);
+    EXPECT_EQ(perform(MarkerType::kBegin, 1), Code::kInvalidCommitOffsetSize);
+    EXPECT_EQ(perform(MarkerType::kAbort, 1), Code::kNone);
     EXPECT_FALSE(group.exists());
     room = 1000;
-    EXPECT_EQ(perform(Act::kBegin, 2), Code::kNone);
+    EXPECT_EQ(perform(MarkerType::kBegin, 2), Code::kNone);
     EXPECT_EQ(commit_later(5), Code::kNone);
     room = 0;
     EXPECT_EQ(commit_later(6), Code::kInvalidCommitOffsetSize);
-    EXPECT_EQ(perform(Act::kCommit, 2), Code::kNone);
+    EXPECT_EQ(perform(MarkerType::kCommit, 2), Code::kNone);
     EXPECT_EQ(offset(), 5);
 }
 
 TEST_F(PendingOffsetsTest, ATransactionWaitsForItsCoordinatorUntilARecovery) {
-    EXPECT_EQ(perform(Act::kBegin, 1), Code::kNone);
+    EXPECT_EQ(perform(MarkerType::kBegin, 1), Code::kNone);
     EXPECT_EQ(commit_later(5), Code::kNone);
     tick_after(30 * 24h);
     ++recoveries;
@@ -368,8 +368,8 @@ TEST_F(PendingOffsetsTest, EachPlantedMistakeChangesAnAnswer) {
     const auto answers = [&] {
         group = {};
         log.clear();
-        std::vector<Code> codes{perform(Act::kAbort, 1), perform(Act::kBegin, 1), perform(Act::kBegin, 2, 2),
-                                commit_later(4, {}, 0), commit_later(5, {}, 2)};
+        std::vector<Code> codes{perform(MarkerType::kAbort, 1), perform(MarkerType::kBegin, 1),
+                                perform(MarkerType::kBegin, 2, 2), commit_later(4, {}, 0), commit_later(5, {}, 2)};
         codes.push_back(group.is_unstable({1, 0}) ? Code::kUnstableOffsetCommit : Code::kNone);
         id = {};
         answer = Code::kNone;
@@ -421,12 +421,12 @@ TEST(TransactionChanges, HaveTheDocumentedBytes) {
         BigEndianWriter{bytes}.patch_u32(8, crc32c(bytes.view().subspan(12)));
         EXPECT_TRUE(decode_change(bytes, decoded).error().is(ErrorCode::kCorrupt));
     }
-    const Errand errand{Act::kCommit, {1, 2}, 3, Time{4}, "s", {{"t", 8, "p"}}};
-    const Bytes bytes = encode_errand(errand);
+    const TransactionMarker marker{MarkerType::kCommit, {1, 2}, 3, Time{4}, "s", {{"t", 8, "p"}}};
+    const Bytes bytes = encode_marker(marker);
     EXPECT_EQ(to_hex(bytes), to_hex(from_hex("01 01 0000000000000001 0002 0000000000000003 0000000000000004 0000000173"
                                              "0000000174 00000008 0000000170")));
-    EXPECT_EQ(decode_errand(bytes).value(), errand);
-    EXPECT_TRUE(decode_errand(bytes.view().first(bytes.size() - 1)).error().is(ErrorCode::kBadRequest));
+    EXPECT_EQ(decode_marker(bytes).value(), marker);
+    EXPECT_TRUE(decode_marker(bytes.view().first(bytes.size() - 1)).error().is(ErrorCode::kBadRequest));
 }
 
 }  // namespace

@@ -9,8 +9,8 @@
 namespace millrace::kafka::groups {
 namespace {
 
-constexpr Time kFirstErrandPause{20};
-constexpr Time kLongestErrandPause{1000};
+constexpr Time kFirstMarkerPause{20};
+constexpr Time kLongestMarkerPause{1000};
 
 // A repetition cannot change these answers of a part.
 bool is_final(Code code) {
@@ -48,7 +48,7 @@ Code TransactionalId::init(std::optional<Producer> known, Time timeout, std::opt
     if (repeats && head_.producer.epoch <= kEpochMax && !is_recovered)
         return is_ending() ? Code::kConcurrentTransactions : Code::kNone;
     if (head_.stage == Stage::kOpen && !MR_MUTANT("transactions.init_keeps_transaction"))
-        fence(Verdict::kFenced, known.value_or(Producer{}), context);
+        fence(Decision::kFenced, known.value_or(Producer{}), context);
     if (is_ending() && !MR_MUTANT("transactions.init_before_ends")) return Code::kConcurrentTransactions;
 
     // After a recovery, the partitions may know higher epochs and numbers than this id does.
@@ -119,10 +119,10 @@ Code TransactionalId::end(Producer producer, bool commits, Attempt& attempt, con
     if (attempt.number == 0) {
         if (const Code code = check(producer, attempt); code != Code::kNone) return code;
         if (head_.stage == Stage::kOpen && head_.recoveries != context.recoveries) {
-            fence(Verdict::kRecovered, head_.producer, context);
+            fence(Decision::kRecovered, head_.producer, context);
             return Code::kProducerFenced;
         }
-        if (head_.stage == Stage::kOpen) decide(commits ? Verdict::kCommitted : Verdict::kAborted, context);
+        if (head_.stage == Stage::kOpen) decide(commits ? Decision::kCommitted : Decision::kAborted, context);
         if (head_.last != (commits ? Ending::kCommit : Ending::kAbort)) return Code::kInvalidTxnState;
         attempt.number = head_.number;
     }
@@ -133,7 +133,7 @@ Code TransactionalId::end(Producer producer, bool commits, Attempt& attempt, con
 Code TransactionalId::abort(Attempt& attempt, const Context& context) {
     if (attempt.number == 0) {
         if (!exists()) return Code::kTransactionalIdNotFound;
-        if (head_.stage == Stage::kOpen) fence(Verdict::kByOperator, {}, context);
+        if (head_.stage == Stage::kOpen) fence(Decision::kByOperator, {}, context);
         if (head_.last != Ending::kAbort) return Code::kInvalidTxnState;
         attempt.number = head_.number;
     }
@@ -172,27 +172,27 @@ void TransactionalId::open(const Context& context) {
     replaces_ = true;
 }
 
-void TransactionalId::decide(Verdict verdict, const Context& context) {
+void TransactionalId::decide(Decision decision, const Context& context) {
     std::erase_if(parts_, [&](const auto& one) {
         const bool is_spare = one.second.progress == Progress::kSpare;
         if (is_spare) parts_weight_ -= weight_of(one.first);
         return is_spare;
     });
-    const bool commits = verdict == Verdict::kCommitted;
+    const bool commits = decision == Decision::kCommitted;
     head_.stage = commits ? Stage::kCommitting : Stage::kAborting;
     head_.last = commits ? Ending::kCommit : Ending::kAbort;
-    head_.prepares = commits || verdict == Verdict::kAborted;
+    head_.prepares = commits || decision == Decision::kAborted;
     head_.since = context.now;
-    verdict_ = verdict;
+    decision_ = decision;
     replaces_ = !commits || !MR_MUTANT("transactions.decision_not_stored");
     want_ends();
 }
 
 // `previous` may still ask for the new epoch, which no other instance has.
-void TransactionalId::fence(Verdict verdict, Producer previous, const Context& context) {
+void TransactionalId::fence(Decision decision, Producer previous, const Context& context) {
     head_.previous = previous;
     if (!MR_MUTANT("transactions.abort_keeps_epoch")) ++head_.producer.epoch;
-    decide(verdict, context);
+    decide(decision, context);
 }
 
 void TransactionalId::want_ends() {
@@ -203,40 +203,41 @@ void TransactionalId::want_ends() {
     step_at_ = unended_ > 0 ? Time::max() : Time{0};
 }
 
-Act TransactionalId::act() const {
-    return head_.stage == Stage::kCommitting ? Act::kCommit
-           : head_.stage == Stage::kAborting ? Act::kAbort
-                                             : Act::kBegin;
+MarkerType TransactionalId::marker_type() const {
+    return head_.stage == Stage::kCommitting ? MarkerType::kCommit
+           : head_.stage == Stage::kAborting ? MarkerType::kAbort
+                                             : MarkerType::kBegin;
 }
 
-std::vector<Errand> TransactionalId::take_errands() {
+std::vector<TransactionMarker> TransactionalId::take_markers() {
     if (!std::exchange(has_wanted_, false)) return {};
-    std::vector<Errand> errands(2, {act(), head_.producer, head_.number, head_.timeout});
-    errands[0].is_prepared = true;
+    std::vector<TransactionMarker> markers(2, {marker_type(), head_.producer, head_.number, head_.timeout});
+    markers[0].is_prepared = true;
     for (auto& [part, slot] : parts_) {
         if (slot.progress != Progress::kWanted) continue;
         slot.progress = Progress::kSent;
-        const bool is_early = act() == Act::kBegin ? MR_MUTANT("transactions.begin_before_store")
-                                                   : MR_MUTANT("transactions.end_before_store");
-        errands[slot.is_prepared || is_early ? 0 : 1].parts.push_back(part);
+        const bool is_early = marker_type() == MarkerType::kBegin ? MR_MUTANT("transactions.begin_before_store")
+                                                                  : MR_MUTANT("transactions.end_before_store");
+        markers[slot.is_prepared || is_early ? 0 : 1].parts.push_back(part);
     }
-    std::erase_if(errands, [](const Errand& one) { return one.parts.empty(); });
-    return errands;
+    std::erase_if(markers, [](const TransactionMarker& one) { return one.parts.empty(); });
+    return markers;
 }
 
-void TransactionalId::report(const Errand& errand, std::span<const Code> codes, Time now) {
-    if (errand.number != head_.number || errand.act != act() || errand.producer.id != head_.producer.id) return;
+void TransactionalId::report(const TransactionMarker& marker, std::span<const Code> codes, Time now) {
+    if (marker.number != head_.number || marker.type != marker_type() || marker.producer.id != head_.producer.id)
+        return;
     for (std::size_t place = 0; place < codes.size(); ++place) {
-        const auto found = parts_.find(errand.parts[place]);
+        const auto found = parts_.find(marker.parts[place]);
         if (found == parts_.end() || found->second.progress != Progress::kSent) continue;
         Slot& slot = found->second;
         slot.refusal = codes[place];
         if (slot.refusal != Code::kNone && !is_final(slot.refusal) && !MR_MUTANT("transactions.no_retry")) {
             slot.progress = Progress::kFailed;
             if (retry_at_ != Time::max()) continue;
-            retry_pause_ = std::clamp(2 * retry_pause_, kFirstErrandPause, kLongestErrandPause);
+            retry_pause_ = std::clamp(2 * retry_pause_, kFirstMarkerPause, kLongestMarkerPause);
             retry_at_ = now + retry_pause_;
-        } else if (errand.act == Act::kBegin) {
+        } else if (marker.type == MarkerType::kBegin) {
             slot.progress = slot.refusal == Code::kNone ? Progress::kDone : Progress::kRefused;
         } else {
             slot.progress = Progress::kDone;
@@ -264,9 +265,9 @@ void TransactionalId::tick(const Context& context) {
         step_at_ = std::min(deadline, now + kOpenTickEvery);
         // A recovery aborts the transaction in its partitions.
         if (head_.recoveries != context.recoveries)
-            fence(Verdict::kRecovered, head_.producer, context);
+            fence(Decision::kRecovered, head_.producer, context);
         else if (now >= deadline)
-            fence(Verdict::kTimedOut, head_.producer, context);
+            fence(Decision::kTimedOut, head_.producer, context);
     } else if (std::exchange(doubts_, false)) {
         // No client has learnt of that transaction, so its abort fences nobody and leaves the last ending as it is.
         ++head_.number;
@@ -310,7 +311,7 @@ void TransactionalId::resume(const Context& context, std::int64_t connection) {
     doubts_ = head_.prepares && !MR_MUTANT("transactions.no_doubts");
     want_ends();
     if (MR_MUTANT("transactions.ends_not_resumed")) rest(context.now);
-    retry_at_ = context.now;  // for a tick, after which the caller takes the errands
+    retry_at_ = context.now;  // for a tick, after which the caller takes the markers
 }
 
 }  // namespace millrace::kafka::groups

@@ -2,7 +2,7 @@
 //
 // One transactional id of Kafka, with its producer and its transaction
 // (docs/internals/decisions/kafka-transactions.md). A new object stands for an id that does not exist.
-// Pure. After each step the caller must store take_change(), and then deliver take_errands(). A client may see an
+// Pure. After each step the caller must store take_change(), and then deliver take_markers(). A client may see an
 // answer only once the changes are durable.
 #pragma once
 
@@ -39,7 +39,7 @@ inline constexpr std::string_view kTransactionStates[] = {"Empty",        "Ongoi
                                                           "Dead",         "PrepareEpochFence"};
 
 // The reason for a decision.
-enum class Verdict : std::uint8_t { kCommitted, kAborted, kFenced, kTimedOut, kByOperator, kRecovered };
+enum class Decision : std::uint8_t { kCommitted, kAborted, kFenced, kTimedOut, kByOperator, kRecovered };
 
 // One request of a client. The caller repeats a step that answers kConcurrentTransactions, with the same attempt.
 struct Attempt {
@@ -76,11 +76,11 @@ public:
     // REQUIRES: !is_busy().
     void forget();
 
-    // The errands have no scope yet.
-    std::vector<Errand> take_errands();
-    // Takes one code for each part of an errand, and changes nothing durable. A transient code leads to a new errand.
-    void report(const Errand& errand, std::span<const Code> codes, Time now);
-    std::optional<Verdict> take_verdict() { return std::exchange(verdict_, std::nullopt); }
+    // The markers have no scope yet.
+    std::vector<TransactionMarker> take_markers();
+    // Takes one code for each part of a marker, and changes nothing durable. A transient code leads to a new marker.
+    void report(const TransactionMarker& marker, std::span<const Code> codes, Time now);
+    std::optional<Decision> take_decision() { return std::exchange(decision_, std::nullopt); }
 
     // These follow Group's methods. `connection` is the number that a connection would get now.
     Time due() const;
@@ -109,11 +109,11 @@ private:
 
     bool is_decided() const { return head_.stage == Stage::kCommitting || head_.stage == Stage::kAborting; }
     bool is_ending() const { return is_decided() && (unended_ > 0 || doubts_); }
-    Act act() const;
+    MarkerType marker_type() const;
     Code check(Producer producer, Attempt& attempt);
     void open(const Context& context);
-    void decide(Verdict verdict, const Context& context);
-    void fence(Verdict verdict, Producer previous, const Context& context);
+    void decide(Decision decision, const Context& context);
+    void fence(Decision decision, Producer previous, const Context& context);
     void want_ends();
     void rest(Time now);
     void put(const Part& part);
@@ -132,7 +132,7 @@ private:
 
     bool replaces_ = false;
     std::vector<Part> added_;  // since take_change()
-    std::optional<Verdict> verdict_;
+    std::optional<Decision> decision_;
 };
 
 }  // namespace millrace::kafka::groups

@@ -8,9 +8,9 @@
 namespace millrace::segmentstore {
 
 Session::Next Session::admit_steps(ByteView payload) {
-    // These bound the memory of one connection. The sender splits its errands, and repeats a refused one.
-    constexpr std::size_t kErrandBytesMax = 16 * 1024;
-    constexpr std::size_t kErrandsMax = 4096;
+    // These bound the memory of one connection. The sender splits its markers, and repeats a refused one.
+    constexpr std::size_t kMarkerBytesMax = 16 * 1024;
+    constexpr std::size_t kMarkersMax = 4096;
     MR_TRY(wire::TransactionSteps message, wire::decode_transaction_steps(payload));
     const wire::RequestId request = message.request_id;
     Result<Permit> permit = permit_for(wire::FrameType::kCreateSegment, "", message.delegation_token);
@@ -20,16 +20,16 @@ Session::Next Session::admit_steps(ByteView payload) {
         refuse_request({request, ""}, permit.error());
         return ok();
     }
-    if (message.errand.size() > kErrandBytesMax) return Error{ErrorCode::kTooLarge, "TransactionSteps exceeds 16 KiB"};
-    if (!shared_.store->transaction_steps || gate_.inside() >= kErrandsMax) {
+    if (message.marker.size() > kMarkerBytesMax) return Error{ErrorCode::kTooLarge, "TransactionSteps exceeds 16 KiB"};
+    if (!shared_.store->transaction_steps || gate_.inside() >= kMarkersMax) {
         const char* const why = shared_.store->transaction_steps
                                     ? "too many steps of Kafka's transactions wait; try again"
                                     : "this node has no Kafka port; start it with --kafka-port";
         send_message(error_message(request, "", why, kUnspecifiedError));
         return ok();
     }
-    gate_.spawn(shared_.runtime.executor, [this, request, errand = std::move(message.errand)]() -> Task<void> {
-        Result<Bytes> answer = co_await shared_.store->transaction_steps(errand);
+    gate_.spawn(shared_.runtime.executor, [this, request, marker = std::move(message.marker)]() -> Task<void> {
+        Result<Bytes> answer = co_await shared_.store->transaction_steps(marker);
         if (!answer) co_return send_message(error_message(request, "", answer.error().detail(), kIllegalArgument));
         wire::SegmentRead reply;
         reply.data = std::move(answer).value();

@@ -11,7 +11,7 @@
 
 namespace millrace::segmentstore {
 
-// Returns the answer to an errand. Any loop may call it.
-using StepServer = std::function<Task<Result<Bytes>>(Bytes errand)>;
+// Returns the answer to an marker. Any loop may call it.
+using StepServer = std::function<Task<Result<Bytes>>(Bytes marker)>;
 
 }  // namespace millrace::segmentstore

@@ -6,11 +6,11 @@
 
 #include "segmentstore/port/data_port.h"
 #include "segmentstore/topics/partition_gauges.h"
-#include "server/groups/errands.h"
-#include "server/groups/forgotten_transactions.h"
+#include "server/groups/hanging_transactions.h"
+#include "server/groups/marker_sender.h"
 #include "server/kafka/port_state.h"
 #include "server/queues/live_queue.h"
-#include "server/queues/work_calls.h"
+#include "server/queues/queue_calls.h"
 
 namespace millrace::kafka {
 namespace {
@@ -23,14 +23,14 @@ class BrokerLoop final : public SessionFactory {
 public:
     // `main` is the main loop's object, or null for that one itself.
     BrokerLoop(std::unique_ptr<SessionFactory> data, segmentstore::Shard& shard, Shared& shared,
-               queue_service::QueueCommons& commons, BrokerLoop* main)
+               queue_service::QueueService& service, BrokerLoop* main)
         : data_{std::move(data)},
           loop_{shared, shard, shared.loops.size()},
-          errands_{loop_, main != nullptr ? &main->errands_ : nullptr},
-          queues_{loop_, commons} {
-        loop_.messenger = &errands_;
+          marker_sender_{loop_, main != nullptr ? &main->marker_sender_ : nullptr},
+          queues_{loop_, service} {
+        loop_.marker_channel = &marker_sender_;
         shared.loops.push_back(&loop_);
-        commons.add_loop(queues_);
+        service.add_loop(queues_);
     }
 
     std::unique_ptr<segmentstore::ShardSession> make_session(std::unique_ptr<ByteStream> stream) override {
@@ -52,13 +52,13 @@ public:
     Task<void> close() override {
         co_await data_->close();
         co_await queues_.close();
-        co_await errands_.close();
+        co_await marker_sender_.close();
     }
 
 private:
     const std::unique_ptr<SessionFactory> data_;
     topic_service::Loop loop_;
-    group_service::Errands errands_;
+    group_service::MarkerSender marker_sender_;
     queue_service::LiveQueues queues_;
 };
 
@@ -70,9 +70,9 @@ struct Broker::Parts {
     Shared shared;
     group_service::LocalGroups groups{shared};
     group_service::GroupAdmin admin{shared, groups};
-    group_service::ForgottenTransactions forgotten{shared, groups, admin};
-    queue_service::QueueCommons queues{shared, groups, admin};
-    queue_service::WorkCalls work_calls{shared, groups, admin, queues};
+    group_service::HangingTransactions hanging{shared, groups, admin};
+    queue_service::QueueService queues{shared, groups, admin};
+    queue_service::QueueCalls queue_calls{shared, groups, admin, queues};
     std::optional<port::PortState> port;
 };
 
@@ -83,7 +83,7 @@ Broker::~Broker() = default;
 
 segmentstore::Port Broker::data_port(Endpoint listen) {
     segmentstore::Port data = segmentstore::data_port(
-        std::move(listen), std::bind_front(group_service::serve_errand, std::ref(parts_->shared)));
+        std::move(listen), std::bind_front(group_service::serve_marker, std::ref(parts_->shared)));
     data.make_factories = [&parts = *parts_, make = data.make_factories](std::deque<segmentstore::Shard>& shards) {
         MR_CHECK(parts.shared.loops.empty());
         std::vector<std::unique_ptr<SessionFactory>> factories = make(shards);
@@ -96,7 +96,7 @@ segmentstore::Port Broker::data_port(Endpoint listen) {
             factories[number] = std::move(loop);
         }
         parts.groups.start();
-        parts.forgotten.start();
+        parts.hanging.start();
         return factories;
     };
     return data;
@@ -112,7 +112,7 @@ rpc::Handler Broker::group_calls() {
 }
 
 rpc::Handler Broker::queue_calls() {
-    return [this](rpc::Request request) { return parts_->work_calls.handle(std::move(request)); };
+    return [this](rpc::Request request) { return parts_->queue_calls.handle(std::move(request)); };
 }
 
 std::string Broker::trouble() const {
@@ -120,8 +120,8 @@ std::string Broker::trouble() const {
 }
 
 Task<void> Broker::close() {
-    co_await parts_->work_calls.close();
-    co_await parts_->forgotten.close();
+    co_await parts_->queue_calls.close();
+    co_await parts_->hanging.close();
     co_await parts_->groups.close();
     co_await parts_->queues.close();
     co_await parts_->shared.preludes.close();
@@ -133,8 +133,8 @@ void Broker::describe_metrics() {
     const port::PortMetrics metrics;
     port::PortMetrics::count_error(Call::kProduce, Code::kUnknownServerError);
     group_service::LocalGroups::describe_metrics();
-    queue_service::QueueCommons::describe_metrics();
-    group_service::Errands::describe_metrics();
+    queue_service::QueueService::describe_metrics();
+    group_service::MarkerSender::describe_metrics();
     topics::describe_metrics();
 }
 

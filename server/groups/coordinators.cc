@@ -23,7 +23,8 @@ std::shared_ptr<groups::Coordinator> coordinator_of(Loop& loop, const ContainerH
         const Options& options = loop.shared.options;
         slot = groups::Coordinator::start(
             loop.runtime, container, loop.shard.credits(), loop.shared.group_budget,
-            {options.group_delay, options.offset_retention, options.session_min, options.session_max}, loop.messenger);
+            {options.group_delay, options.offset_retention, options.session_min, options.session_max},
+            loop.marker_channel);
     }
     return slot;
 }
@@ -75,24 +76,24 @@ std::string why_not_shared(const Caller& caller, const groups::GroupKey& key) {
            group_resource(key.scope, key.id);
 }
 
-Task<Failure> settle_group(Visit& visit, ContainerHandle container, container::Dependency on) {
-    Failure failure = co_await visit.settle(container, on, Deadline::after(visit.clock(), kGroupWaitLimit));
+Task<Failure> settle_group(Subrequest& subrequest, ContainerHandle container, container::Dependency on) {
+    Failure failure = co_await subrequest.settle(container, on, Deadline::after(subrequest.clock(), kGroupWaitLimit));
     if (container->stopped() && failure) co_return Failure{Code::kNotCoordinator};
     if (failure) failure.code = Code::kCoordinatorNotAvailable;
     co_return failure;
 }
 
-Task<Failure> ask_coordinator(Visit& visit, ContainerId place, RequestKind kind, std::size_t bytes, Ask ask) {
-    Loop& loop = visit.loop();
+Task<Failure> ask_coordinator(Subrequest& subrequest, ContainerId place, RequestKind kind, std::size_t bytes, Ask ask) {
+    Loop& loop = subrequest.loop();
     if (adds_to_log(kind) && !allows(loop.shard.commons().options.level(), feature::kTopics)) {
         co_return Failure{Code::kCoordinatorNotAvailable,
                           "the cluster's feature level has no Kafka groups; run 'millrace cluster finish-upgrade'"};
     }
-    const Deadline deadline = Deadline::after(visit.clock(), kGroupWaitLimit);
-    const ContainerHandle container = co_await visit.enter(place, deadline);
+    const Deadline deadline = Deadline::after(subrequest.clock(), kGroupWaitLimit);
+    const ContainerHandle container = co_await subrequest.enter(place, deadline);
     if (!container || container->stopped()) co_return Failure{Code::kNotCoordinator};
     const std::shared_ptr<groups::Coordinator> coordinator = coordinator_of(loop, container);
-    co_await coordinator->wait_until_loaded(visit.clock().now() + kGroupLoadLimit);
+    co_await coordinator->wait_until_loaded(subrequest.clock().now() + kGroupLoadLimit);
     if (coordinator->is_stopped()) co_return Failure{Code::kNotCoordinator};
     if (const auto& trouble = coordinator->trouble()) {
         co_return Failure{Code::kCoordinatorNotAvailable,
@@ -102,7 +103,7 @@ Task<Failure> ask_coordinator(Visit& visit, ContainerId place, RequestKind kind,
 
     Failure failure{Code::kCoordinatorNotAvailable};
     container::Dependency depends_on;
-    visit.when_ready(kind, place, bytes, [&](const ContainerHandle& ready) {
+    subrequest.when_ready(kind, place, bytes, [&](const ContainerHandle& ready) {
         if (ready != container || coordinator->is_stopped()) {
             failure = {Code::kNotCoordinator};
         } else if (adds_to_log(kind) && container->refusal()) {
@@ -112,41 +113,41 @@ Task<Failure> ask_coordinator(Visit& visit, ContainerId place, RequestKind kind,
             depends_on = ask(*coordinator);
         }
     });
-    co_await visit.finish_held(deadline);
+    co_await subrequest.finish_held(deadline);
     if (failure) co_return failure;
-    co_return co_await settle_group(visit, container, depends_on);
+    co_return co_await settle_group(subrequest, container, depends_on);
 }
 
-Task<Failure> visit_loop_groups(Visit& visit, std::string scope, GroupVisitor visitor) {
-    return ask_loop_coordinators(visit, [=](groups::Coordinator& one) { return one.visit(scope, visitor); });
+Task<Failure> visit_loop_groups(Subrequest& subrequest, std::string scope, GroupVisitor visitor) {
+    return ask_loop_coordinators(subrequest, [=](groups::Coordinator& one) { return one.visit(scope, visitor); });
 }
 
-Task<Failure> ask_loop_coordinators(Visit& visit, Ask ask) {
-    Loop& loop = visit.loop();
+Task<Failure> ask_loop_coordinators(Subrequest& subrequest, Ask ask) {
+    Loop& loop = subrequest.loop();
     Failure first;
     for (std::uint32_t number = 0; number < loop.shard.containers().size(); ++number) {
         const ContainerId place{number};
         if (&loop.home_of(place) != &loop) continue;
-        const ContainerHandle container = visit.find(place);
+        const ContainerHandle container = subrequest.find(place);
         if (!container && loop.shard.containers().is_opening(place) && !first)
             first = {Code::kCoordinatorLoadInProgress};
         if (!container || (!container->find(groups::kGroupSegment) && !loop.coordinators.contains(place))) continue;
-        Failure failure = co_await ask_coordinator(visit, place, RequestKind::kOther, 0, ask);
+        Failure failure = co_await ask_coordinator(subrequest, place, RequestKind::kOther, 0, ask);
         if (failure.code == Code::kNotCoordinator) failure.code = Code::kCoordinatorLoadInProgress;
         if (!first) first = std::move(failure);
     }
     co_return first;
 }
 
-Task<Failure> run_on_id(Visit& visit, groups::GroupKey key, RequestKind kind, IdStep step,
+Task<Failure> run_on_id(Subrequest& subrequest, groups::GroupKey key, RequestKind kind, IdStep step,
                         std::optional<std::string> creator) {
-    const ContainerId place = groups::container_of_group(key, visit.loop().shard.containers().size());
-    const Deadline deadline = Deadline::after(visit.clock(), kTransactionWaitLimit);
+    const ContainerId place = groups::container_of_group(key, subrequest.loop().shard.containers().size());
+    const Deadline deadline = Deadline::after(subrequest.clock(), kTransactionWaitLimit);
     for (bool proven = false;; proven = true) {
         std::shared_ptr<groups::Coordinator> coordinator;
         std::uint64_t seen = 0;
         Code code = Code::kNone;
-        const Failure failure = co_await ask_coordinator(visit, place, kind, 0, [&](groups::Coordinator& one) {
+        const Failure failure = co_await ask_coordinator(subrequest, place, kind, 0, [&](groups::Coordinator& one) {
             coordinator = one.shared_from_this();
             if (creator) one.make_room(key, *creator);
             const container::Dependency on = one.run_id(
@@ -156,9 +157,9 @@ Task<Failure> run_on_id(Visit& visit, groups::GroupKey key, RequestKind kind, Id
             return on;
         });
         if (failure) co_return failure;
-        if (code != Code::kConcurrentTransactions || deadline.passed(visit.clock())) co_return Failure{code};
+        if (code != Code::kConcurrentTransactions || deadline.passed(subrequest.clock())) co_return Failure{code};
         co_await coordinator->wait_for_news(key, seen, deadline.when());
-        if (visit.is_cancelled()) co_return Failure{code};
+        if (subrequest.is_cancelled()) co_return Failure{code};
     }
 }
 

@@ -12,7 +12,7 @@
 
 #include "segmentstore/groups/coordinator.h"
 #include "server/topics/caller.h"
-#include "server/topics/visit.h"
+#include "server/topics/subrequest.h"
 
 namespace millrace::kafka::group_service {
 
@@ -38,21 +38,21 @@ bool may_see_id(const Caller& caller, const std::string& scope, const std::strin
 std::shared_ptr<groups::Coordinator> coordinator_of(Loop& loop, const ContainerHandle& container);
 
 // Calls `ask` once the container's coordinator has loaded and has room, and waits until a client may see the result.
-// Thread rule: the visit's loop, which runs the container.
+// Thread rule: the subrequest's loop, which runs the container.
 using Ask = std::function<container::Dependency(groups::Coordinator&)>;
-Task<Failure> ask_coordinator(Visit& visit, ContainerId place, RequestKind kind, std::size_t bytes, Ask ask);
+Task<Failure> ask_coordinator(Subrequest& subrequest, ContainerId place, RequestKind kind, std::size_t bytes, Ask ask);
 // Only the last part of that: waits until a client may see a result, and gives a failure a group's code.
-Task<Failure> settle_group(Visit& visit, ContainerHandle container, container::Dependency on);
+Task<Failure> settle_group(Subrequest& subrequest, ContainerHandle container, container::Dependency on);
 // Asks the coordinators of all containers that this loop serves or opens. Returns the first failure.
-Task<Failure> ask_loop_coordinators(Visit& visit, Ask ask);
+Task<Failure> ask_loop_coordinators(Subrequest& subrequest, Ask ask);
 // Likewise visits a scope's groups, or all.
 using GroupVisitor = std::function<void(const groups::GroupKey&, const groups::Group&)>;
-Task<Failure> visit_loop_groups(Visit& visit, std::string scope, GroupVisitor visitor);
+Task<Failure> visit_loop_groups(Subrequest& subrequest, std::string scope, GroupVisitor visitor);
 
 // Runs a step of a transactional id, and repeats it for some seconds while it answers kConcurrentTransactions. With
 // `creator`, that user's unused ids make room for a new one. Thread rule: the loop of the id's container.
 using IdStep = std::function<Code(groups::TransactionalId&, const groups::Context&)>;
-Task<Failure> run_on_id(Visit& visit, groups::GroupKey key, RequestKind kind, IdStep step,
+Task<Failure> run_on_id(Subrequest& subrequest, groups::GroupKey key, RequestKind kind, IdStep step,
                         std::optional<std::string> creator = std::nullopt);
 
 // kUnsupported below the feature level of share groups. Thread rule for both: any loop.

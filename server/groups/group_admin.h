@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Serves the call kafkaGroups on the controller's port, for the command line and the REST API. The node that gets the
-// call checks the user's permissions, which depend on the group's topics, and asks the coordinators as a node.
+// Serves the call kafkaGroups on the controller's port, for the command line and the REST API. It has these duties:
+//   - It checks the user's permissions, which depend on the group's topics, and writes the audit log.
+//   - It asks the group's coordinator, or all nodes, as a node.
+//   - It tells the queues of a share group about its changes.
 // Thread rule: the main loop. Lifetime: the arguments outlive it, and it outlives its calls.
 #pragma once
 

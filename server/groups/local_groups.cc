@@ -53,7 +53,7 @@ records::KafkaGroup to_summary(const groups::GroupKey& key, const groups::Group&
     record.set_id(key.id);
     record.set_state(std::string{group.state()});
     record.set_type(std::string{to_string(group.type())});
-    if (group.type() == groups::GroupType::kShare) record.set_nonce(group.roster().head().nonce);
+    if (group.type() == groups::GroupType::kShare) record.set_nonce(group.server_assignment().head().nonce);
     record.set_protocol_type(head.protocol_type);
     record.set_protocol(head.protocol);
     record.set_member_count(static_cast<std::int32_t>(group.size()));
@@ -171,13 +171,13 @@ Task<void> LocalGroups::close() {
     co_await gate_.close();
 }
 
-Task<Failure> LocalGroups::on_loop(Loop& loop, std::function<Task<Failure>(Visit&)> work) {
+Task<Failure> LocalGroups::on_loop(Loop& loop, std::function<Task<Failure>(Subrequest&)> work) {
     const Result<Gate::Pass> pass = gate_.enter();
     if (!pass) co_return Failure{Code::kNotCoordinator};
     co_return co_await on(loop.runtime.executor, [&]() -> Task<Failure> {
-        Visit visit{loop};
-        Failure failure = co_await work(visit);
-        co_await visit.close();
+        Subrequest subrequest{loop};
+        Failure failure = co_await work(subrequest);
+        co_await subrequest.close();
         co_return failure;
     });
 }
@@ -191,8 +191,9 @@ Task<Result<void>> LocalGroups::run(groups::GroupKey key, RequestKind kind,
         return one.run(key, true,
                        [&](groups::Group& group, const groups::Context& context) { code = step(group, context); });
     };
-    if (const Failure failure = co_await on_loop(
-            any.home_of(place), [&](Visit& visit) { return ask_coordinator(visit, place, kind, 0, ask); }))
+    if (const Failure failure = co_await on_loop(any.home_of(place), [&](Subrequest& subrequest) {
+            return ask_coordinator(subrequest, place, kind, 0, ask);
+        }))
         co_return unavailable_groups(failure);
     const std::string name = "Kafka group '" + key.scope + "/" + escaped_group_id(key.id) + "'";
     if (code == Code::kNone) co_return ok();
@@ -239,7 +240,7 @@ Task<void> LocalGroups::add_lags(records::KafkaGroup& group) {
     }
 }
 
-// It visits the groups twice, because a copy of their offsets would take more memory than they do.
+// It walks the groups twice, because a copy of their offsets would take more memory than they do.
 Task<records::KafkaGroups> LocalGroups::list(std::string scope, std::chrono::seconds limit, std::set<Orphan>& orphans) {
     const Permits::Permit turn = co_await listings_.take();
     records::KafkaGroups all;
@@ -248,10 +249,11 @@ Task<records::KafkaGroups> LocalGroups::list(std::string scope, std::chrono::sec
         for (const auto& [id, offsets] : group.offsets()) ends.want({key.scope, offsets.name, id});
         for (const auto& [id, starts] : group.starts()) ends.want({key.scope, starts.name, id});
     };
-    // Only the second visit waits for proofs, and reports failures.
+    // Only the second walk waits for proofs, and reports failures.
     const MonotonicTime loaded_by = shared_.main.clock.now() + std::chrono::seconds{1};
-    const auto look = [&](Visit& visit) -> Task<Failure> {
-        for (const auto coordinators = visit.loop().coordinators; const auto& [place, coordinator] : coordinators) {
+    const auto look = [&](Subrequest& subrequest) -> Task<Failure> {
+        for (const auto coordinators = subrequest.loop().coordinators;
+             const auto& [place, coordinator] : coordinators) {
             co_await coordinator->wait_until_loaded(loaded_by);
             if (coordinator->is_loaded() && !coordinator->is_stopped()) (void)coordinator->visit(scope, want);
         }
@@ -279,7 +281,7 @@ Task<records::KafkaGroups> LocalGroups::list(std::string scope, std::chrono::sec
     };
     for (Loop* const loop : shared_.loops) {
         const Failure failure =
-            co_await on_loop(*loop, [&](Visit& visit) { return visit_loop_groups(visit, scope, add); });
+            co_await on_loop(*loop, [&](Subrequest& subrequest) { return visit_loop_groups(subrequest, scope, add); });
         if (failure) all.add_troubles(unavailable_groups(failure).detail());
     }
     co_return all;
@@ -297,17 +299,18 @@ Task<Result<records::KafkaGroups>> LocalGroups::find_time(GroupsRequest request)
         std::vector<std::optional<std::int64_t>> offsets(topic->partitions.size());
         const auto search = [&](std::size_t index) -> Task<void> {
             const Topic::Partition& partition = topic->partitions[index];
-            const auto find = [&](Visit& visit) -> Task<Failure> {
-                const ContainerHandle container = visit.find(partition.container);
+            const auto find = [&](Subrequest& subrequest) -> Task<Failure> {
+                const ContainerHandle container = subrequest.find(partition.container);
                 if (!container) co_return Failure{};
                 topics::Found found =
                     co_await topics::Partitions::find_time(container, partition.name, request.time_ms());
-                const Deadline deadline = Deadline::after(visit.clock(), kLagLimit);
+                const Deadline deadline = Deadline::after(subrequest.clock(), kLagLimit);
                 if (!co_await shared_.preludes.find_time(topic, static_cast<std::int32_t>(index), request.time_ms(),
                                                          found, deadline))
                     co_return Failure{};
                 if (found.status == topics::Status::kOk &&
-                    !co_await visit.settle(container, found.depends_on, Deadline::after(visit.clock(), kLagLimit)))
+                    !co_await subrequest.settle(container, found.depends_on,
+                                                Deadline::after(subrequest.clock(), kLagLimit)))
                     offsets[index] = found.offset < 0 ? found.end_offset : found.offset;
                 co_return Failure{};
             };
@@ -380,8 +383,8 @@ Task<Result<records::KafkaGroups>> LocalGroups::answer(GroupsRequest request) {
 
 Task<std::string> LocalGroups::find_damage() {
     std::string damage;
-    const auto look = [&damage](Visit& visit) -> Task<Failure> {
-        for (const auto& [place, coordinator] : visit.loop().coordinators) {
+    const auto look = [&damage](Subrequest& subrequest) -> Task<Failure> {
+        for (const auto& [place, coordinator] : subrequest.loop().coordinators) {
             // The store reports a storage that is away.
             if (!damage.empty() || !coordinator->trouble() || is_transient(*coordinator->trouble())) continue;
             damage = "the groups and transactional ids of container " + to_string(place) +

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Shows and changes the groups that this node coordinates, and checks no permission. At intervals it also loads the
-// groups of new containers, publishes their lag, and drops the offsets of deleted topics. local_transactions.cc does
-// the same for transactions.
+// Serves the groups and transactions that this node coordinates, and checks no permission. It has these duties:
+//   - It shows and changes them for GroupAdmin, on this node or another.
+//   - It runs subrequests on the loops of their containers, also for the queues.
+//   - At intervals it loads the groups of new containers, publishes their lag, and drops the offsets of deleted topics.
+// local_transactions.cc has the part for transactions.
 // Thread rule: the main loop. Lifetime: close() must have completed before destruction.
 #pragma once
 
@@ -40,7 +42,7 @@ public:
     Task<Result<records::KafkaGroups>> answer(records::KafkaGroupsRequest request);
     // Returns a topic with the offsets of its partitions. Errors: kNotFound; others are transient.
     Task<Result<records::Topic>> describe_topic(std::string scope, std::string name, Deadline deadline);
-    Task<Failure> on_loop(Loop& loop, std::function<Task<Failure>(Visit&)> work);
+    Task<Failure> on_loop(Loop& loop, std::function<Task<Failure>(Subrequest&)> work);
 
     // As of the last sweep; empty if no container's groups are lost or damaged.
     const std::string& damage() const { return damage_; }

@@ -55,7 +55,7 @@ Task<records::KafkaGroups> LocalGroups::list_transactions(std::string scope) {
         });
     };
     for (Loop* const loop : shared_.loops) {
-        if (co_await on_loop(*loop, [&](Visit& visit) { return ask_loop_coordinators(visit, ask); }))
+        if (co_await on_loop(*loop, [&](Subrequest& subrequest) { return ask_loop_coordinators(subrequest, ask); }))
             all.add_troubles("a container is moving or loading its Kafka transactions; try again");
     }
     co_return all;
@@ -77,8 +77,8 @@ Task<records::KafkaGroups> LocalGroups::find_unended() {
             });
         };
         const ContainerId place{number};
-        const Failure failure = co_await on_loop(any.home_of(place), [&](Visit& visit) {
-            return ask_coordinator(visit, place, RequestKind::kOther, 0, ask);
+        const Failure failure = co_await on_loop(any.home_of(place), [&](Subrequest& subrequest) {
+            return ask_coordinator(subrequest, place, RequestKind::kOther, 0, ask);
         });
         if (!failure) all.MergeFrom(own);
     }
@@ -93,7 +93,7 @@ Task<Result<records::KafkaGroups>> LocalGroups::abort_transaction(groups::GroupK
     };
     const Failure failure =
         co_await on_loop(any.home_of(groups::container_of_group(key, any.shard.containers().size())),
-                         [&](Visit& visit) { return run_on_id(visit, key, RequestKind::kFrees, step); });
+                         [&](Subrequest& subrequest) { return run_on_id(subrequest, key, RequestKind::kFrees, step); });
     const std::string name = "transactional id '" + key.scope + "/" + escaped_group_id(key.id) + "'";
     switch (failure.code) {
         case Code::kNone:
@@ -124,7 +124,7 @@ Task<void> LocalGroups::count_transactions() {
         return container::Dependency{};
     };
     for (Loop* const loop : shared_.loops)
-        (void)co_await on_loop(*loop, [&](Visit& visit) { return ask_loop_coordinators(visit, count); });
+        (void)co_await on_loop(*loop, [&](Subrequest& subrequest) { return ask_loop_coordinators(subrequest, count); });
     publish_transactions(open, oldest);
 }
 

@@ -142,12 +142,12 @@ Task<records::KafkaGroups> TopicEnds::of_this_node(const records::KafkaGroupsReq
     }
     const auto ask_container = [&](std::size_t number) -> Task<Result<void>> {
         const ContainerId place{static_cast<std::uint32_t>(number)};
-        const auto look = [&](Visit& visit) -> Task<Failure> {
-            const ContainerHandle container = visit.find(place);
+        const auto look = [&](Subrequest& subrequest) -> Task<Failure> {
+            const ContainerHandle container = subrequest.find(place);
             // An owner that was replaced has old ends.
             if (!container ||
-                co_await visit.settle(container, container->fact({}),
-                                      Deadline::after(visit.clock(), kEndsProofLimit)) ||
+                co_await subrequest.settle(container, container->fact({}),
+                                           Deadline::after(subrequest.clock(), kEndsProofLimit)) ||
                 container->stopped())
                 co_return Failure{};
             for (const int index : by_container[number]) {

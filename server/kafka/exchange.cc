@@ -16,7 +16,7 @@ constexpr std::size_t kMemoryPerRequestByte = 8;
 constexpr std::size_t kMemoryPerFetchByte = 4;
 // A request that exceeds its budget runs alone in it, up to this size or a quarter of the port's memory.
 constexpr std::size_t kLoneRequestBytes = 64 << 20;
-// The visits of a Produce with more requests than this run in time slices.
+// The subrequests of a Produce with more requests than this run in time slices.
 constexpr std::size_t kUnslicedRequestsMax = 8;
 
 // A client that pauses does not notice that an operator has raised the limit.
@@ -204,24 +204,25 @@ bool Exchange::refuse_memory(std::string why) {
     return false;
 }
 
-Task<void> Exchange::visit(Loop& place, Work work) {
-    const auto listed = visits_.insert(visits_.end(), std::make_shared<Visit>(place));
-    Visit& stay = **listed;
-    if (is_cancelled_) stay.cancel();
+Task<void> Exchange::run_on(Loop& place, Work work) {
+    const auto listed = subrequests_.insert(subrequests_.end(), std::make_shared<Subrequest>(place));
+    Subrequest& subrequest = **listed;
+    if (is_cancelled_) subrequest.cancel();
     const auto run = [&]() -> Task<bool> {
-        co_await work(stay);
-        co_await stay.close();
+        co_await work(subrequest);
+        co_await subrequest.close();
         co_return true;
     };
     const Executor& there =
         header_.call == Call::kProduce && requests_ <= kUnslicedRequestsMax ? place.runtime.executor : place.sliced;
     (void)co_await (&place == &loop() ? run() : on(there, run));
-    visits_.erase(listed);
+    subrequests_.erase(listed);
 }
 
 void Exchange::cancel() {
     if (std::exchange(is_cancelled_, true)) return;
-    for (const std::shared_ptr<Visit>& stay : visits_) post(stay->loop().runtime.executor, [stay] { stay->cancel(); });
+    for (const std::shared_ptr<Subrequest>& subrequest : subrequests_)
+        post(subrequest->loop().runtime.executor, [subrequest] { subrequest->cancel(); });
 }
 
 std::optional<Request> Exchange::follower() const {

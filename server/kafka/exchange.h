@@ -2,7 +2,7 @@
 //
 // One request and its reply, as its handler sees them. A handler may take as long as it needs: the connection's next
 // request waits, as it does in Kafka, while the session watches for the end of the connection.
-// Thread rule: the session's loop. The work of a visit may read caller(), header(), port() and shared().
+// Thread rule: the session's loop. The work of a subrequest may read caller(), header(), port() and shared().
 #pragma once
 
 #include <chrono>
@@ -50,7 +50,7 @@ public:
         const std::string& listener;  // empty: the first
         std::deque<Bytes>& unread;    // the received frames that have not begun
     };
-    using Work = std::function<Task<void>(Visit&)>;
+    using Work = std::function<Task<void>(Subrequest&)>;
 
     Exchange(Home home, RequestHeader header, std::shared_ptr<const Caller> caller)
         : home_{home}, header_{std::move(header)}, caller_{std::move(caller)} {}
@@ -104,12 +104,12 @@ public:
     Task<bool> reserve_for_list(std::size_t bytes);
     bool holds_memory() const { return !grants_.empty(); }
     void keep(MemoryBudget::Grant grant) { grants_.push_back(std::move(grant)); }
-    // Gives that memory back early. The work of a request's only visit may call this.
+    // Gives that memory back early. The work of a request's only subrequest may call this.
     void release_memory() { grants_.clear(); }
 
     // Runs `work` on that loop, such as loop().home_of(container). It may use the waiting handler's variables.
-    Task<void> visit(Loop& place, Work work);
-    // Cancels the visits that run now, and all later ones. The session calls this when the connection ends.
+    Task<void> run_on(Loop& place, Work work);
+    // Cancels the subrequests that run now, and all later ones. The session calls this when the connection ends.
     void cancel();
 
     // The connection's next request, if it has arrived and has the same call and version. It stays the next one while
@@ -142,7 +142,7 @@ private:
     const std::shared_ptr<const Caller> caller_;
     const MonotonicTime received_at_ = clock().now();
     const MonotonicTime sent_at_ = received_at_ - home_.backlog.delay();
-    std::list<std::shared_ptr<Visit>> visits_;
+    std::list<std::shared_ptr<Subrequest>> subrequests_;
     std::vector<MemoryBudget::Grant> grants_;
     const MemoryBudget* last_budget_ = nullptr;
     std::size_t last_taken_ = 0;   // from that budget

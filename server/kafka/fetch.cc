@@ -36,11 +36,11 @@ constexpr Version kFirstFetchWithStorageError = 6;
 
 class Waker final : public container::WaitingReader {
 public:
-    explicit Waker(Visit& visit) : visit_{visit} {}
-    void on_readable() override { visit_.wake(); }
+    explicit Waker(Subrequest& subrequest) : subrequest_{subrequest} {}
+    void on_readable() override { subrequest_.wake(); }
 
 private:
-    Visit& visit_;
+    Subrequest& subrequest_;
 };
 
 PartitionEnds ends_in(const topics::Answer& answer) {
@@ -69,7 +69,7 @@ private:
     };
     // The state of one pass over a loop's partitions.
     struct Pass {
-        Visit& visit;
+        Subrequest& subrequest;
         Deadline deadline;
         std::vector<ContainerHandle> containers{};  // by their numbers
         std::size_t bytes = 0;
@@ -86,9 +86,9 @@ private:
         std::uint64_t bit = 0;      // likewise
 
         Waiter& wait_in(Waiters& list) {
-            if (list.empty() || list.back().visit != &visit) {
+            if (list.empty() || list.back().subrequest != &subrequest) {
                 list.push_back(waiters.emplace_front());
-                list.back().visit = &visit;
+                list.back().subrequest = &subrequest;
             }
             return list.back();
         }
@@ -96,7 +96,9 @@ private:
             if (watcher != nullptr) watcher->tails &= ~bit;
         }
         bool still_stands() const {
-            const auto serves = [this](const ContainerHandle& one) { return !one || visit.find(one->id()) == one; };
+            const auto serves = [this](const ContainerHandle& one) {
+                return !one || subrequest.find(one->id()) == one;
+            };
             return is_quiet && std::ranges::all_of(waiters, &Waiter::is_linked) &&
                    std::ranges::all_of(containers, serves);
         }
@@ -114,8 +116,8 @@ private:
         return std::hash<std::string>{}(places_[place].partition->name) +
                static_cast<std::size_t>(session_.partitions[place].offset);
     }
-    Task<void> visit_all(std::span<const Group> groups);
-    Task<void> read_and_wait(Visit& visit, std::span<const std::size_t> places);
+    Task<void> run_all(std::span<const Group> groups);
+    Task<void> read_and_wait(Subrequest& subrequest, std::span<const std::size_t> places);
     bool watch_if_quiet(std::size_t place, Pass& pass);
     Task<void> read(std::size_t place, Pass& pass);
     Task<void> take_cached(std::size_t place, topics::FetchRequest request, Part part, Pass& pass);
@@ -193,8 +195,8 @@ Task<FetchResponse> Fetching::run() {
     if (groups.empty()) {
         // A consumer without partitions would otherwise ask again without a pause.
         if (places_.empty())
-            co_await exchange_.visit(exchange_.loop(),
-                                     [this](Visit& visit) { return visit.wait_until(began_ + wait_); });
+            co_await exchange_.run_on(exchange_.loop(),
+                                      [this](Subrequest& subrequest) { return subrequest.wait_until(began_ + wait_); });
         co_return reply();
     }
 
@@ -215,45 +217,46 @@ Task<FetchResponse> Fetching::run() {
     if (request_.min_bytes > 0 && !has_failure_)
         enough_ = std::min(static_cast<std::size_t>(request_.min_bytes), share_ / 2 + 1);
 
-    co_await visit_all(groups);
+    co_await run_all(groups);
     // A short wait is prolonged on all loops, so that a record on any of them still ends it.
     if (lacks_storage_ && found_bytes_ == 0 && !has_failure_ && wait_ < kLargeFetchWaitMax) {
         began_ = exchange_.clock().now();
         wait_ = kPassLimit;
         enough_ = 1;
-        co_await visit_all(groups);
+        co_await run_all(groups);
     }
     FetchResponse response = reply();
     if (permit->tenant) permit->budget().settle_read(1, found_bytes_, exchange_.clock().now());
     co_return response;
 }
 
-Task<void> Fetching::visit_all(std::span<const Group> groups) {
-    Gate visits;
-    const auto visit_group = [this](const Group& group) -> Task<void> {
-        co_await exchange_.visit(*group.loop, [&](Visit& visit) { return read_and_wait(visit, group.places); });
+Task<void> Fetching::run_all(std::span<const Group> groups) {
+    Gate subrequests;
+    const auto run_group = [this](const Group& group) -> Task<void> {
+        co_await exchange_.run_on(*group.loop,
+                                  [&](Subrequest& subrequest) { return read_and_wait(subrequest, group.places); });
         if (found_bytes_ > 0 || has_failure_) exchange_.cancel();
     };
     for (const Group& other : groups.subspan(1))
-        visits.spawn(exchange_.loop().sliced, [&] { return visit_group(other); });
-    co_await visit_group(groups.front());
-    co_await visits.close();
+        subrequests.spawn(exchange_.loop().sliced, [&] { return run_group(other); });
+    co_await run_group(groups.front());
+    co_await subrequests.close();
 }
 
-Task<void> Fetching::read_and_wait(Visit& visit, std::span<const std::size_t> places) {
-    Clock& clock = visit.clock();
+Task<void> Fetching::read_and_wait(Subrequest& subrequest, std::span<const std::size_t> places) {
+    Clock& clock = subrequest.clock();
     const bool is_alone = places.size() == places_.size();
     const MonotonicTime storage_until =
         is_alone && wait_ < kLargeFetchWaitMax ? clock.now() + kPassLimit : began_ + wait_;
     bool may_await_load = !overdue_.empty();
     for (std::size_t counted = 0;;) {
-        Pass pass{visit, Deadline::after(clock, kPassLimit)};
+        Pass pass{subrequest, Deadline::after(clock, kPassLimit)};
         pass.may_await_load = std::exchange(may_await_load, false);
-        pass.containers.resize(visit.loop().shard.containers().size());
+        pass.containers.resize(subrequest.loop().shard.containers().size());
         for (const std::size_t place : places) {
             const ContainerId id = places_[place].partition->container;
             ContainerHandle& container = pass.containers[id.number()];
-            if (!container) container = visit.find(id);
+            if (!container) container = subrequest.find(id);
             if (!container)
                 fail(place, not_leader(), pass);
             else if ((!is_in_prelude(place) || check_prelude(place, pass)) && !watch_if_quiet(place, pass))
@@ -267,15 +270,15 @@ Task<void> Fetching::read_and_wait(Visit& visit, std::span<const std::size_t> pl
                                     : pass.reads < places_.size() ? storage_until
                                                                   : began_ + kFetchWaitMax;
         const bool is_done = pass.has_failure || pass.is_full || (found_bytes_ >= enough_ && !awaits_storage) ||
-                             visit.is_cancelled() || clock.now() >= until;
+                             subrequest.is_cancelled() || clock.now() >= until;
         // While there are too few bytes, a pass for each append would read the same ones again and again.
         if (is_done || pass.bytes > 0) pass.waiters.clear();
         if (is_done && awaits_storage && !is_alone) lacks_storage_ = true;
         if (is_done) co_return co_await prove(places, pass);
         for (std::size_t i = 0; i < places.size() && pass.bytes > 0; ++i) places_[places[i]].part.reset();
         const auto pause = std::clamp(wait_ / 10, std::chrono::milliseconds{5}, std::chrono::milliseconds{100});
-        co_await visit.wait_until(pass.lags ? std::min(until, clock.now() + pause) : until);
-        if ((visit.is_cancelled() || clock.now() >= until) && pass.still_stands())
+        co_await subrequest.wait_until(pass.lags ? std::min(until, clock.now() + pause) : until);
+        if ((subrequest.is_cancelled() || clock.now() >= until) && pass.still_stands())
             co_return co_await prove(places, pass);
     }
 }
@@ -284,7 +287,7 @@ bool Fetching::watch_if_quiet(std::size_t place, Pass& pass) {
     Place& one = places_[place];
     const FetchSession::Wanted& wanted = session_.partitions[place];
     WatchedPartitions::Tail* const tail = exchange_.port()
-                                              .on(pass.visit.loop())
+                                              .on(pass.subrequest.loop())
                                               .watched.tail_of(*pass.containers[one.partition->container.number()],
                                                                topic_of(place), static_cast<std::size_t>(wanted.index));
     pass.watcher = tail == nullptr ? nullptr : &pass.wait_in(tail->waiters);
@@ -299,7 +302,7 @@ bool Fetching::watch_if_quiet(std::size_t place, Pass& pass) {
 Task<void> Fetching::read(std::size_t place, Pass& pass) {
     Place& one = places_[place];
     const ContainerHandle& container = pass.containers[one.partition->container.number()];
-    Loop& loop = pass.visit.loop();
+    Loop& loop = pass.subrequest.loop();
     pass.is_quiet = false;
     topics::FetchRequest request{session_.partitions[place].offset,
                                  std::min(asked_bytes(place), share_ - std::min(share_, pass.bytes)), pass.bytes == 0,
@@ -326,15 +329,15 @@ Task<void> Fetching::read(std::size_t place, Pass& pass) {
             read = exchange_.port().on(loop).watched.start_read(key, container, topic_of(place), pass.reads == 0,
                                                                 &shared_.preludes);
     } else if (!read) {
-        request.waker = &pass.wakers.emplace_front(pass.visit);
+        request.waker = &pass.wakers.emplace_front(pass.subrequest);
         Part part{loop.partitions.fetch_now(*container, one.partition->name, request), {}};
         // A slow consumer that always finds other records would never get these. Another loop's answer must not end
-        // this wait, so it does not use the visit.
+        // this wait, so it does not use the subrequest.
         if (part.fetched.is_loading && request.bytes_max > 0 && pass.may_await_load &&
             std::ranges::count(overdue_, hash_of(place)) > 0) {
             pass.may_await_load = false;
-            while (part.fetched.is_loading && !pass.deadline.passed(pass.visit.clock())) {
-                co_await sleep_for(pass.visit.clock(), std::chrono::milliseconds{5});
+            while (part.fetched.is_loading && !pass.deadline.passed(pass.subrequest.clock())) {
+                co_await sleep_for(pass.subrequest.clock(), std::chrono::milliseconds{5});
                 if (!request.waker->is_linked())
                     part.fetched = loop.partitions.fetch_now(*container, one.partition->name, request);
             }
@@ -348,8 +351,8 @@ Task<void> Fetching::read(std::size_t place, Pass& pass) {
     }
     pass.unwatch();
     // A consumer that polls too rarely to collect a read would otherwise never get this partition.
-    if (read && was_dropped && !pass.deadline.passed(pass.visit.clock()))
-        co_await read->ended.wait_until(pass.visit.clock(), pass.deadline.when());
+    if (read && was_dropped && !pass.deadline.passed(pass.subrequest.clock()))
+        co_await read->ended.wait_until(pass.subrequest.clock(), pass.deadline.when());
     if (read) ++pass.reads;
     if (read && read->fetched) co_return take_read(place, key, *read, pass);
     ++pass.loading;
@@ -365,20 +368,20 @@ Task<void> Fetching::take_cached(std::size_t place, topics::FetchRequest request
     if (bytes > 0 && !part.grant) {
         part.fetched = {};
         part.fetched.status = topics::Status::kNotCached;
-        if (may_wait && !pass.deadline.passed(pass.visit.clock()))
-            part.grant = co_await take_memory(budget, bytes, pass.visit.clock(), pass.deadline);
+        if (may_wait && !pass.deadline.passed(pass.subrequest.clock()))
+            part.grant = co_await take_memory(budget, bytes, pass.subrequest.clock(), pass.deadline);
         const Topic::Partition& partition = *places_[place].partition;
         request.bytes_max = std::min(request.bytes_max, bytes);
         if (part.grant)
-            part.fetched = co_await pass.visit.loop().partitions.fetch(pass.containers[partition.container.number()],
-                                                                       partition.name, request);
+            part.fetched = co_await pass.subrequest.loop().partitions.fetch(
+                pass.containers[partition.container.number()], partition.name, request);
     }
     take(place, std::move(part), pass);
 }
 
 void Fetching::take_read(std::size_t place, const WatchedPartitions::ReadKey& key, WatchedPartitions::Read& read,
                          Pass& pass) {
-    WatchedPartitions& watched = exchange_.port().on(pass.visit.loop()).watched;
+    WatchedPartitions& watched = exchange_.port().on(pass.subrequest.loop()).watched;
     const topics::Fetched& fetched = *read.fetched;
     const bool fits = fetched.bytes == 0 ? read.is_whole || fetched.status != topics::Status::kOk
                                          : pass.bytes == 0 || pass.bytes + fetched.bytes <= share_;
@@ -402,7 +405,7 @@ void Fetching::take_read(std::size_t place, const WatchedPartitions::ReadKey& ke
 bool Fetching::check_prelude(std::size_t place, Pass& pass) {
     const Topic::Partition& partition = *places_[place].partition;
     const auto described = topics::Partitions::describe(*pass.containers[partition.container.number()], partition.name);
-    Failure failure = failure_of(described, pass.visit.loop());
+    Failure failure = failure_of(described, pass.subrequest.loop());
     if (described.status == topics::Status::kOk &&
         partition.start(described.start_offset) > session_.partitions[place].offset)
         failure = {Code::kOffsetOutOfRange};
@@ -412,7 +415,7 @@ bool Fetching::check_prelude(std::size_t place, Pass& pass) {
 
 void Fetching::take(std::size_t place, Part part, Pass& pass) {
     const topics::Fetched& fetched = part.fetched;
-    if (Failure failure = failure_of(fetched, pass.visit.loop())) return fail(place, std::move(failure), pass);
+    if (Failure failure = failure_of(fetched, pass.subrequest.loop())) return fail(place, std::move(failure), pass);
     Place& one = places_[place];
     if (fetched.status == topics::Status::kOk) {
         one.ends = ends_in(fetched);
@@ -450,10 +453,10 @@ Task<void> Fetching::prove(std::span<const std::size_t> places, Pass& pass) {
         if (pass.containers[number] && (proves_all || has_failure[number]))
             proofs.emplace_back(number, pass.containers[number]->fact(container::Lsn{}));
     }
-    const Deadline deadline = Deadline::after(pass.visit.clock(), kProofLimit);
+    const Deadline deadline = Deadline::after(pass.subrequest.clock(), kProofLimit);
     for (const auto& [number, proof] : proofs) {
         if ((found_bytes_ > 0 && !has_failure[number]) ||
-            !co_await pass.visit.settle(pass.containers[number], proof, deadline))
+            !co_await pass.subrequest.settle(pass.containers[number], proof, deadline))
             continue;
         for (const std::size_t place : places) {
             if (number_of(place) == number && !places_[place].part) fail(place, not_leader(), pass);

@@ -2,7 +2,7 @@
 //
 // The partitions that a consumer fetches. A connection may keep them as a fetch session, so that requests and replies
 // name only what has changed (docs/internals/decisions/topic-reads.md).
-// Thread rule: the session's loop. The visits of a Fetch may read it.
+// Thread rule: the session's loop. The subrequests of a Fetch may read it.
 #pragma once
 
 #include <cstdint>

@@ -98,11 +98,11 @@ Task<JoinGroupResponse> serve(Exchange& exchange, JoinGroupRequest request) {
     groups::Origin origin = origin_of(exchange);
     GroupUse use{.kind = RequestKind::kAdds};
     for (const auto& protocol : request.protocols) use.bytes += protocol.metadata.size();
-    const auto join = [&](groups::Group& group, groups::Survey& survey, const groups::Context& context,
+    const auto join = [&](groups::Group& group, groups::StepInputs& inputs, const groups::Context& context,
                           groups::Ticket ticket) {
         origin.ticket = ticket;
-        group.join(request, origin, survey, context);
-        if (!survey.has_need()) request = {};  // the reply may take minutes
+        group.join(request, origin, inputs, context);
+        if (!inputs.has_need()) request = {};  // the reply may take minutes
     };
     std::optional<groups::Reply> reply;
     Failure failure = check_membership_id(id);
@@ -134,9 +134,9 @@ Task<SyncGroupResponse> serve(Exchange& exchange, SyncGroupRequest request) {
 
 Task<HeartbeatResponse> serve(Exchange& exchange, HeartbeatRequest request) {
     Code code = Code::kNone;
-    const auto beat = [&](groups::Group& group, groups::Survey& survey, const groups::Context& context,
+    const auto beat = [&](groups::Group& group, groups::StepInputs& inputs, const groups::Context& context,
                           groups::Ticket) {
-        code = group.heartbeat({request.member_id, request.group_instance_id, request.generation_id}, survey, context);
+        code = group.heartbeat({request.member_id, request.group_instance_id, request.generation_id}, inputs, context);
     };
     Failure failure = check_membership_id(request.group_id);
     if (!failure) failure = for_member(co_await run_as_member(exchange, request.group_id, kAsMember, beat));
@@ -178,7 +178,8 @@ Task<DescribeGroupsResponse> serve(Exchange& exchange, DescribeGroupsRequest req
                 return;
             }
             // The encoded reply has the bytes again.
-            if (!has_memory && (bytes += 2 * (group.members().weight() + group.roster().weight())) > kFreeBytes) {
+            if (!has_memory &&
+                (bytes += 2 * (group.members().weight() + group.server_assignment().weight())) > kFreeBytes) {
                 is_left[index] = 1;
                 return;
             }
@@ -212,8 +213,8 @@ Task<ListGroupsResponse> serve(Exchange& exchange, ListGroupsRequest request) {
     };
     for (Loop* const loop : exchange.shared().loops) {
         Failure failure;
-        co_await exchange.visit(*loop, [&](Visit& visit) -> Task<void> {
-            failure = co_await visit_loop_groups(visit, caller.scope, list);
+        co_await exchange.run_on(*loop, [&](Subrequest& subrequest) -> Task<void> {
+            failure = co_await visit_loop_groups(subrequest, caller.scope, list);
         });
         if (failure) co_return ListGroupsResponse{.error_code = exchange.note(failure)};
     }

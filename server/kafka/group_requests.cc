@@ -6,13 +6,13 @@
 
 #include "common/runtime/crossing.h"
 #include "common/telemetry/audit.h"
-#include "server/groups/surveys.h"
+#include "server/groups/topic_lookup.h"
 
 namespace millrace::kafka::port {
 namespace {
 
 // A step asks for topics and for the log once each, unless other requests change its group meanwhile.
-constexpr int kSurveysMax = 4;
+constexpr int kStepAttemptsMax = 4;
 // A member's topics follow a change of its permissions within this time.
 constexpr std::chrono::seconds kPermissionsLife{10};
 
@@ -36,19 +36,19 @@ Task<Failure> run_on_group(Exchange& exchange, std::string id, GroupUse use, Gro
     const ContainerId place = groups::container_of_group(key, exchange.loop().shard.containers().size());
     Failure failure;
     bool is_shared = true;
-    co_await exchange.visit(exchange.loop().home_of(place), [&](Visit& visit) -> Task<void> {
+    co_await exchange.run_on(exchange.loop().home_of(place), [&](Subrequest& subrequest) -> Task<void> {
         std::shared_ptr<groups::Coordinator> coordinator;
         ContainerHandle container;
         groups::Ticket ticket = 0;
         std::optional<container::Dependency> answered;
-        failure = co_await ask_coordinator(visit, place, use.kind, use.bytes, [&](groups::Coordinator& one) {
+        failure = co_await ask_coordinator(subrequest, place, use.kind, use.bytes, [&](groups::Coordinator& one) {
             if (reply != nullptr) {
                 coordinator = one.shared_from_this();
-                container = visit.find(place);
+                container = subrequest.find(place);
                 ticket = one.expect([&](std::optional<groups::Reply> given, container::Dependency on) {
                     *reply = std::move(given);
                     answered = on;
-                    visit.wake();
+                    subrequest.wake();
                 });
             }
             return one.run(key, use.sees_offsets, [&](groups::Group& group, const groups::Context& context) {
@@ -59,11 +59,11 @@ Task<Failure> run_on_group(Exchange& exchange, std::string id, GroupUse use, Gro
         if (!coordinator) co_return;
         // The group counts what it has kept of the request, and the members that it waits for need the memory.
         exchange.release_memory();
-        while (!failure && is_shared && !answered && !visit.is_cancelled())
-            co_await visit.wait_until(visit.clock().now() + std::chrono::hours{1});
+        while (!failure && is_shared && !answered && !subrequest.is_cancelled())
+            co_await subrequest.wait_until(subrequest.clock().now() + std::chrono::hours{1});
         coordinator->forget(ticket);
         if (failure || !is_shared) co_return;
-        failure = *reply ? co_await settle_group(visit, container, *answered) : Failure{Code::kNotCoordinator};
+        failure = *reply ? co_await settle_group(subrequest, container, *answered) : Failure{Code::kNotCoordinator};
     });
     if (failure || is_shared) co_return failure;
     failure = {Code::kGroupAuthorizationFailed, why_not_shared(caller, key)};
@@ -139,30 +139,30 @@ groups::Origin origin_of(const Exchange& exchange) {
     return {0, exchange.version(), exchange.header().client_id.value_or(""), "/" + peer.substr(0, peer.rfind(':'))};
 }
 
-Task<Failure> run_as_member(Exchange& exchange, std::string id, GroupUse use, SurveyedStep step,
+Task<Failure> run_as_member(Exchange& exchange, std::string id, GroupUse use, MemberStep step,
                             std::optional<groups::Reply>* reply) {
-    using groups::Survey;
+    using groups::StepInputs;
     const Caller& caller = exchange.caller();
     if (Failure refused = check_group(exchange, id, false)) co_return refused;
-    Survey survey{.stamp = exchange.shared().topics.generation(caller.scope)};
+    StepInputs inputs{.stamp = exchange.shared().topics.generation(caller.scope)};
     if (caller.identity)
-        survey.stamp += static_cast<std::uint64_t>(exchange.clock().now().time_since_epoch() / kPermissionsLife);
+        inputs.stamp += static_cast<std::uint64_t>(exchange.clock().now().time_since_epoch() / kPermissionsLife);
     const auto attempt = [&](groups::Group& group, const groups::Context& context, groups::Ticket ticket) {
-        step(group, survey, context, ticket);
+        step(group, inputs, context, ticket);
         // Each attempt has its own ticket, and waits for a reply to it.
-        if (survey.has_need() && ticket != 0) group.members().add_reply({ticket, {}});
+        if (inputs.has_need() && ticket != 0) group.members().add_reply({ticket, {}});
     };
-    for (int left = kSurveysMax; left > 0; --left) {
-        survey.has_log = adds_to_log(use.kind);
+    for (int left = kStepAttemptsMax; left > 0; --left) {
+        inputs.has_log = adds_to_log(use.kind);
         const Failure failure = co_await run_on_group(exchange, id, use, attempt, reply);
-        if (failure || !survey.has_need()) co_return failure;
-        if (std::exchange(survey.need, Survey::Need::kNothing) == Survey::Need::kLog) {
+        if (failure || !inputs.has_need()) co_return failure;
+        if (std::exchange(inputs.need, StepInputs::Need::kNothing) == StepInputs::Need::kLog) {
             use.kind = RequestKind::kAdds;
             continue;
         }
-        const Result<void> done = co_await answer_survey(exchange.shared(), exchange.port().admin, caller, survey);
-        survey.lookup = done ? Survey::Lookup::kDone : Survey::Lookup::kFailed;
-        if (done || survey.is_repeated) continue;
+        const Result<void> done = co_await look_up_topics(exchange.shared(), exchange.port().admin, caller, inputs);
+        inputs.lookup = done ? StepInputs::Lookup::kDone : StepInputs::Lookup::kFailed;
+        if (done || inputs.is_repeated) continue;
         co_return Failure{done.error().is(ErrorCode::kInvalidArgument) ? Code::kInvalidRegularExpression
                                                                        : Code::kCoordinatorLoadInProgress,
                           done.error().detail()};

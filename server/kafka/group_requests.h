@@ -45,11 +45,11 @@ void refuse_old_connection(Exchange& exchange);
 // Translates an error of the call kafkaGroups.
 Failure failure_in_group(const Error& error);
 
-using SurveyedStep = std::function<void(groups::Group&, groups::Survey&, const groups::Context&, groups::Ticket)>;
+using MemberStep = std::function<void(groups::Group&, groups::StepInputs&, const groups::Context&, groups::Ticket)>;
 
 // Like run_on_group(), but repeats the step until it has all that it needs. `use` describes the first attempt, so a
 // heartbeat that changes nothing waits neither for room in the log nor for its scope's rate.
-Task<Failure> run_as_member(Exchange& exchange, std::string id, GroupUse use, SurveyedStep step,
+Task<Failure> run_as_member(Exchange& exchange, std::string id, GroupUse use, MemberStep step,
                             std::optional<groups::Reply>* reply = nullptr);
 
 groups::Origin origin_of(const Exchange& exchange);

@@ -20,7 +20,7 @@ using Admin = records::KafkaGroupsRequest;
 
 class KafkaGroups : public PortTest {
 protected:
-    struct Seat {
+    struct WorkerSession {
         std::string member{};
         std::int32_t generation = -1;
     };
@@ -37,7 +37,7 @@ protected:
         EXPECT_EQ(invited.error_code, Code::kMemberIdRequired);
         client.send(join_request(group, invited.member_id));
     }
-    Seat lead(Client& client, const std::string& group) {
+    WorkerSession lead(Client& client, const std::string& group) {
         begin_join(client, group);
         const auto joined = receive<JoinGroupResponse>(client);
         const Bytes share = encode_consumer_data(ConsumerAssignment{{{"t", {0, 1}}}}, 0);
@@ -46,12 +46,13 @@ protected:
         EXPECT_EQ(call<SyncGroupResponse>(client, sync).assignment, share);
         return {joined.member_id, joined.generation_id};
     }
-    Code beat(Client& client, const Seat& seat) {
-        return call<HeartbeatResponse>(client, HeartbeatRequest{"g", seat.generation, seat.member}).error_code;
+    Code beat(Client& client, const WorkerSession& worker) {
+        return call<HeartbeatResponse>(client, HeartbeatRequest{"g", worker.generation, worker.member}).error_code;
     }
-    static OffsetCommitRequest commit_request(const std::string& group, const Seat& seat, std::int64_t offset,
-                                              const std::string& topic = "t", std::int32_t partition = 0) {
-        return {group, seat.generation, seat.member, {}, -1, {{topic, {{partition, offset, -1, "note"}}}}};
+    static OffsetCommitRequest commit_request(const std::string& group, const WorkerSession& worker,
+                                              std::int64_t offset, const std::string& topic = "t",
+                                              std::int32_t partition = 0) {
+        return {group, worker.generation, worker.member, {}, -1, {{topic, {{partition, offset, -1, "note"}}}}};
     }
     Code commit(Client& client, const OffsetCommitRequest& request) {
         return call<OffsetCommitResponse>(client, request).topics.at(0).partitions.at(0).error_code;
@@ -103,7 +104,7 @@ TEST_P(KafkaGroups, TwoMembersRebalanceAndCommit) {
     Client& second = connect();
     create(first, "t", 2);
     EXPECT_EQ(call<FindCoordinatorResponse>(first, FindCoordinatorRequest{"g"}).node_id, 7);
-    const Seat old = lead(first, "g");
+    const WorkerSession old = lead(first, "g");
     begin_join(second, "g");
     world_.run_for(1s);
     EXPECT_EQ(beat(first, old), Code::kRebalanceInProgress);
@@ -135,11 +136,11 @@ TEST_P(KafkaGroups, TwoMembersRebalanceAndCommit) {
 TEST_P(KafkaGroups, APowerCutCausesNoRebalanceAndLosesNoCommit) {
     start();
     create(connect(), "t", 2);
-    const Seat seat = lead(connect(), "g");
+    const WorkerSession worker = lead(connect(), "g");
     for (std::int64_t round = 1; round <= 4; ++round) {
         Client& client = connect();
-        ASSERT_EQ(beat(client, seat), Code::kNone);
-        ASSERT_EQ(commit(client, commit_request("g", seat, round)), Code::kNone);
+        ASSERT_EQ(beat(client, worker), Code::kNone);
+        ASSERT_EQ(commit(client, commit_request("g", worker, round)), Code::kNone);
         if (round % 2 == 0) node_.crash();
         stop();
         world_.run_for(5min);
@@ -154,28 +155,28 @@ TEST_P(KafkaGroups, ARebalanceGoesOnAfterAMove) {
     Client& first = connect();
     Client& second = connect();
     create(first, "t");
-    const Seat seat = lead(first, "g");
+    const WorkerSession worker = lead(first, "g");
     begin_join(second, "g");
     world_.run_for(1s);
     serve_containers(false);
     const auto refused = receive<JoinGroupResponse>(second);
     EXPECT_EQ(refused.error_code, Code::kNotCoordinator);
-    EXPECT_EQ(beat(first, seat), Code::kNotCoordinator);
-    EXPECT_EQ(commit(first, commit_request("g", seat, 1)), Code::kNotCoordinator);
+    EXPECT_EQ(beat(first, worker), Code::kNotCoordinator);
+    EXPECT_EQ(commit(first, commit_request("g", worker, 1)), Code::kNotCoordinator);
     EXPECT_EQ(fetch_offset(first, "g").error_code, Code::kNotCoordinator);
     EXPECT_EQ(fetch_offset(first, "g", 1).topics.at(0).partitions.at(0).error_code, Code::kNotCoordinator);
     serve_containers(true);
     second.send(join_request("g", refused.member_id));
-    EXPECT_EQ(beat(first, seat), Code::kRebalanceInProgress);
-    EXPECT_EQ(call<JoinGroupResponse>(first, join_request("g", seat.member)).members.size(), 2u);
-    EXPECT_EQ(receive<JoinGroupResponse>(second).generation_id, seat.generation + 1);
+    EXPECT_EQ(beat(first, worker), Code::kRebalanceInProgress);
+    EXPECT_EQ(call<JoinGroupResponse>(first, join_request("g", worker.member)).members.size(), 2u);
+    EXPECT_EQ(receive<JoinGroupResponse>(second).generation_id, worker.generation + 1);
 }
 
 TEST_P(KafkaGroups, ANewOwnerAnswersNothingUntilItHasLoaded) {
     start();
     create(connect(), "t");
-    const Seat seat = lead(connect(), "g");
-    ASSERT_EQ(commit(connect(), commit_request("g", seat, 9)), Code::kNone);
+    const WorkerSession worker = lead(connect(), "g");
+    ASSERT_EQ(commit(connect(), commit_request("g", worker, 9)), Code::kNone);
     stop();
     // The load begins as soon as the container serves.
     const ContainerId place = groups::container_of_group({"kafka", "g"}, kContainers);
@@ -187,9 +188,9 @@ TEST_P(KafkaGroups, ANewOwnerAnswersNothingUntilItHasLoaded) {
     Client& client = connect();
     EXPECT_EQ(fetch_offset(client, "g").error_code, Code::kCoordinatorLoadInProgress);
     EXPECT_EQ(call<ListGroupsResponse>(client, ListGroupsRequest{}).error_code, Code::kCoordinatorLoadInProgress);
-    EXPECT_EQ(beat(client, seat), Code::kCoordinatorNotAvailable);
+    EXPECT_EQ(beat(client, worker), Code::kCoordinatorNotAvailable);
     world_.run_for(3s);
-    EXPECT_EQ(beat(client, seat), Code::kNone);
+    EXPECT_EQ(beat(client, worker), Code::kNone);
     EXPECT_EQ(offset_of(client, "g"), 9);
 }
 
@@ -280,12 +281,12 @@ TEST_P(KafkaGroups, AnOperatorSeesTheLagAndResetsAnEmptyGroup) {
     Client& client = connect();
     create(client, "t", 2);
     produce(client, "t", batch_of({"a", "b", "c", "d"}));
-    const Seat seat = lead(client, "g");
-    ASSERT_EQ(commit(client, commit_request("g", seat, 1)), Code::kNone);
+    const WorkerSession worker = lead(client, "g");
+    ASSERT_EQ(commit(client, commit_request("g", worker, 1)), Code::kNone);
     const records::KafkaGroup group = admin(Admin::DESCRIBE, "g").value().groups(0);
     EXPECT_EQ(group.lag(), 3);
     ASSERT_EQ(group.topics(0).partitions_size(), 2);
-    EXPECT_EQ(group.topics(0).partitions(1).member(), seat.member);
+    EXPECT_EQ(group.topics(0).partitions(1).member(), worker.member);
     EXPECT_EQ(group.topics(0).partitions(1).lag(), -1);
     world_.run_for(11s);
     EXPECT_THAT(telemetry::render(), HasSubstr(R"(millrace_groups_lag_records{group="kafka/g",kind="kafka"} 3)"));

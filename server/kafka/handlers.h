@@ -72,7 +72,7 @@ Task<DescribeGroupsResponse> serve(Exchange& exchange, DescribeGroupsRequest req
 Task<ListGroupsResponse> serve(Exchange& exchange, ListGroupsRequest request);
 Task<DeleteGroupsResponse> serve(Exchange& exchange, DeleteGroupsRequest request);
 
-// roster_calls.cc
+// group_heartbeats.cc
 Task<ConsumerGroupHeartbeatResponse> serve(Exchange& exchange, ConsumerGroupHeartbeatRequest request);
 Task<ConsumerGroupDescribeResponse> serve(Exchange& exchange, ConsumerGroupDescribeRequest request);
 Task<ShareGroupHeartbeatResponse> serve(Exchange& exchange, ShareGroupHeartbeatRequest request);

@@ -20,7 +20,7 @@ namespace millrace::kafka::group_service {
 class GroupAdmin;
 }
 namespace millrace::kafka::queue_service {
-class QueueCommons;
+class QueueService;
 }
 
 namespace millrace::kafka::port {
@@ -35,7 +35,7 @@ struct PortState {
     static constexpr std::size_t kExpansionsMax = 3;
 
     // The arguments must outlive this object.
-    PortState(Shared& its_shared, group_service::GroupAdmin& its_admin, queue_service::QueueCommons& its_queues)
+    PortState(Shared& its_shared, group_service::GroupAdmin& its_admin, queue_service::QueueService& its_queues)
         : shared{its_shared}, admin{its_admin}, queues{its_queues} {}
 
     // Returns an entry for SegmentStoreOptions::ports, which must follow the one that makes the loops. The first
@@ -46,7 +46,7 @@ struct PortState {
 
     Shared& shared;
     group_service::GroupAdmin& admin;  // for the main loop
-    queue_service::QueueCommons& queues;
+    queue_service::QueueService& queues;
     const PortMetrics metrics;
     // Each use has its own budget, so that a storage that hangs delays no producer.
     // A request that holds request_memory may wait for reply_memory, but never the other way round.

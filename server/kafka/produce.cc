@@ -2,7 +2,7 @@
 //
 // Produce and InitProducerId. A Produce keeps the connection's turn until its containers have admitted or refused all
 // its batches. So no wait, for a topic, a rate, the pool or another loop, can let a later batch overtake them.
-// The requests that have already arrived behind it join it, and share its visits to the containers.
+// The requests that have already arrived behind it join it, and share its subrequests.
 #include <algorithm>
 #include <map>
 #include <string>
@@ -125,8 +125,8 @@ private:
     Task<void> name_bad_records(const Topic& topic, Batch& batch, std::int64_t now_ms);
     Task<void> work_on(std::size_t bytes, std::function<void(Decompressor&)> work);
     Task<void> divide(Batch& batch);
-    Task<void> store(Visit& visit, std::span<const std::size_t> places);
-    void explain_delay(Visit& visit, Target& target) const;
+    Task<void> store(Subrequest& subrequest, std::span<const std::size_t> places);
+    void explain_delay(Subrequest& subrequest, Target& target) const;
     void note_admission();
     Failure append(Loop& loop, const ContainerHandle& container, const Target& target, Batch& batch);
     Failure full_disk() const;
@@ -180,7 +180,8 @@ Task<ProduceResponse> Production::run(ProduceRequest request) {
     const std::vector<Group> groups = group_by_loop(exchange_, targets_);
     admitting_ = groups.size() + 1;
     note_admission();
-    co_await visit_groups(exchange_, groups, [this](Visit& visit, auto places) { return store(visit, places); });
+    co_await run_on_loops(exchange_, groups,
+                          [this](Subrequest& subrequest, auto places) { return store(subrequest, places); });
     while (admitting_ > 0) co_await admitted_.wait();
     co_return reply();
 }
@@ -246,7 +247,8 @@ Task<void> Production::add_followers(std::int32_t timeout_ms, std::size_t entrie
     }
 }
 
-// Passes the turn on after the last loop's admission. The visits go on, but change only `container` and `unsettled`.
+// Passes the turn on after the last loop's admission. The subrequests go on, but change only `container` and
+// `unsettled`.
 void Production::note_admission() {
     if (--admitting_ > 0) return;
     for (std::size_t place = 0; place < batches_.size(); ++place) {
@@ -428,26 +430,26 @@ Task<void> Production::divide(Batch& batch) {
     }
 }
 
-Task<void> Production::store(Visit& visit, std::span<const std::size_t> places) {
+Task<void> Production::store(Subrequest& subrequest, std::span<const std::size_t> places) {
     for (const std::size_t place : places) {
         Target& target = targets_[place];
         Batch& batch = batches_[place];
         target.failure.code = Code::kRequestTimedOut;  // unless the container gets room in time
-        visit.when_ready(RequestKind::kAdds, target.partition().container, batch.checked.bytes.size(),
-                         [this, &visit, &target, &batch](const ContainerHandle& container) {
-                             target.failure = append(visit.loop(), container, target, batch);
-                         });
+        subrequest.when_ready(RequestKind::kAdds, target.partition().container, batch.checked.bytes.size(),
+                              [this, &subrequest, &target, &batch](const ContainerHandle& container) {
+                                  target.failure = append(subrequest.loop(), container, target, batch);
+                              });
     }
-    co_await visit.finish_held(deadline_);
+    co_await subrequest.finish_held(deadline_);
     for (const std::size_t place : places) {
-        if (targets_[place].failure.code == Code::kRequestTimedOut) explain_delay(visit, targets_[place]);
+        if (targets_[place].failure.code == Code::kRequestTimedOut) explain_delay(subrequest, targets_[place]);
     }
-    if (&visit.loop() == &exchange_.loop())
+    if (&subrequest.loop() == &exchange_.loop())
         note_admission();
     else
         post(exchange_.loop().runtime.executor, [this] { note_admission(); });
 
-    const Deadline until{std::max(deadline_.when(), visit.clock().now() + kProofLimit)};
+    const Deadline until{std::max(deadline_.when(), subrequest.clock().now() + kProofLimit)};
     std::map<ContainerId, Failure> hindered;
     // Waiting for a container's newest batch first settles the others too.
     for (auto place = places.rbegin(); place != places.rend(); ++place) {
@@ -457,16 +459,16 @@ Task<void> Production::store(Visit& visit, std::span<const std::size_t> places) 
         if (const auto known = hindered.find(container->id()); known != hindered.end())
             batch.unsettled = known->second;
         else
-            batch.unsettled = co_await visit.settle(container, batch.outcome.depends_on, until);
+            batch.unsettled = co_await subrequest.settle(container, batch.outcome.depends_on, until);
         if (batch.unsettled) hindered.try_emplace(container->id(), batch.unsettled);
     }
 }
 
-void Production::explain_delay(Visit& visit, Target& target) const {
+void Production::explain_delay(Subrequest& subrequest, Target& target) const {
     const ContainerId id = target.partition().container;
-    if (visit.is_cancelled() || !visit.find(id) || visit.loop().shard.containers().moves_away(id))
+    if (subrequest.is_cancelled() || !subrequest.find(id) || subrequest.loop().shard.containers().moves_away(id))
         target.failure = not_leader();
-    else if (visit.loop().shard.credits().log_short())
+    else if (subrequest.loop().shard.credits().log_short())
         target.failure = full_disk();
     else
         target.failure.message = "the server has had no room for the batch, and has not stored it; try again";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// ShareFetch and ShareAcknowledge. A request visits the loops of its partitions one after the other, acknowledges and
+// ShareFetch and ShareAcknowledge. A request goes to the loops of its partitions one after the other, acknowledges and
 // locks there, and then waits for all syncs together. Without records it waits on all loops at once, and locks nothing.
 #include <algorithm>
 #include <atomic>
@@ -34,7 +34,7 @@ constexpr std::chrono::milliseconds kShareErrorPause{50};
 constexpr std::chrono::milliseconds kHolderWaitMin{2};
 constexpr std::chrono::milliseconds kUnsentRenewEvery{100};
 constexpr std::size_t kShareBytesMax = 8 << 20;
-// With its seat in the queue.
+// With its entry in the queue.
 constexpr std::size_t kSharedPartitionBytes = 192;
 
 Failure check_acknowledgements(const std::vector<AcknowledgementBatch>& batches, bool may_renew) {
@@ -99,12 +99,12 @@ private:
     Task<FoundTopic> find_topic(TopicId id);
     Task<Failure> find_parts();
     Task<void> set_limits();
-    Task<void> pass(Visit& visit, Stop& stop);
+    Task<void> pass(Subrequest& subrequest, Stop& stop);
     bool is_overtaken(const Part& part, const LiveQueue& queue) const;
     void acknowledge(Part& part);
     void take(Loop& loop, Part& part);
     Task<void> wait(MonotonicTime until);
-    Task<void> sync(Visit& visit, Stop& stop);
+    Task<void> sync(Subrequest& subrequest, Stop& stop);
     void fail(Part& part, Failure failure);
     ShareFetchResponse reply();
 
@@ -283,7 +283,7 @@ Task<ShareFetchResponse> Sharing::run() {
     for (;;) {
         for (Stop& stop : stops_) {
             if (!wants_more() && std::ranges::none_of(stop.parts, &Part::must_step)) continue;
-            co_await exchange_.visit(*stop.loop, [&](Visit& visit) { return pass(visit, stop); });
+            co_await exchange_.run_on(*stop.loop, [&](Subrequest& subrequest) { return pass(subrequest, stop); });
         }
         if (is_overtaken_) break;
         // The acknowledgements are applied by now, so a slow metadata store cannot make their locks expire.
@@ -302,7 +302,8 @@ Task<ShareFetchResponse> Sharing::run() {
         if (stops_.empty()) break;
     }
     for (Stop& stop : stops_) {
-        if (stop.has_steps) co_await exchange_.visit(*stop.loop, [&](Visit& visit) { return sync(visit, stop); });
+        if (stop.has_steps)
+            co_await exchange_.run_on(*stop.loop, [&](Subrequest& subrequest) { return sync(subrequest, stop); });
     }
     if (is_overtaken_) {
         co_await end_share_session(exchange_.port(), session_);
@@ -313,26 +314,26 @@ Task<ShareFetchResponse> Sharing::run() {
     co_return response;
 }
 
-Task<void> Sharing::pass(Visit& visit, Stop& stop) {
-    const Deadline deadline = Deadline::after(visit.clock(), LiveQueue::kStepLimit);
+Task<void> Sharing::pass(Subrequest& subrequest, Stop& stop) {
+    const Deadline deadline = Deadline::after(subrequest.clock(), LiveQueue::kStepLimit);
     for (Part* const part : stop.parts) {
         if (!part->must_step && (!part->is_fetched || part->taken.failure)) continue;
         Failure failure;
         const QueueHandle queue =
-            part->queue ? part->queue : exchange_.port().queues.queues_on(visit.loop()).open(part->name, failure);
+            part->queue ? part->queue : exchange_.port().queues.queues_on(subrequest.loop()).open(part->name, failure);
         if (queue) {
             queue->use();
             if (is_overtaken_ |= is_overtaken(*part, *queue); is_overtaken_) co_return;
-            const bool has_records = part->is_fetched && queue->seat(holder_, session_.number) && wants_more();
+            const bool has_records = part->is_fetched && queue->attach(holder_, session_.number) && wants_more();
             if (part->must_step || has_records) {
-                failure = co_await queue->step(visit, deadline, part->depends_on, [&] {
+                failure = co_await queue->step(subrequest, deadline, part->depends_on, [&] {
                     // The queue may have opened only now.
                     if (is_overtaken_ |= is_overtaken(*part, *queue); is_overtaken_) return;
                     part->queue = queue;
                     stop.has_steps = true;
                     session_.lock = queue->settings().lock;
                     if (std::exchange(part->must_step, false)) acknowledge(*part);
-                    if (part->is_fetched && wants_more() && !visit.is_cancelled()) take(visit.loop(), *part);
+                    if (part->is_fetched && wants_more() && !subrequest.is_cancelled()) take(subrequest.loop(), *part);
                 });
             }
             if (!failure && part->is_fetched && part->taken.ranges.empty()) failure = queue->failure();
@@ -340,16 +341,17 @@ Task<void> Sharing::pass(Visit& visit, Stop& stop) {
         }
         if (failure) fail(*part, std::move(failure));
     }
-    is_cancelled_ = visit.is_cancelled();
-    // This saves the usual request a second visit.
-    if (&stop == &stops_.back() && (bytes_ > 0 || !wants_more())) co_await sync(visit, stop);
+    is_cancelled_ = subrequest.is_cancelled();
+    // This saves the usual request a second subrequest.
+    if (&stop == &stops_.back() && (bytes_ > 0 || !wants_more())) co_await sync(subrequest, stop);
 }
 
-// Once a session has lost its seat, the member's locked records are sent again. A verdict on the first copy would free
-// the key while the client still has the second. So the session must end, which makes the client drop that verdict.
+// Once the queue has dropped a session, the member's locked records are sent again. An acknowledgement of the first
+// copy would free the key while the client still has the second. So the session must end, which makes the client drop
+// that acknowledgement.
 bool Sharing::is_overtaken(const Part& part, const LiveQueue& queue) const {
     return part.wanted != nullptr && part.wanted->has_given_records && !closes() && queue.has_locks(holder_) &&
-           queue.settings().is_ordered && !queue.has_seat(holder_, session_.number);
+           queue.settings().is_ordered && !queue.is_attached(holder_, session_.number);
 }
 
 void Sharing::acknowledge(Part& part) {
@@ -389,38 +391,40 @@ void Sharing::take(Loop& loop, Part& part) {
 
 Task<void> Sharing::wait(MonotonicTime until) {
     if (stops_.empty())
-        co_return co_await exchange_.visit(exchange_.loop(), [until](Visit& visit) { return visit.wait_until(until); });
+        co_return co_await exchange_.run_on(exchange_.loop(),
+                                            [until](Subrequest& subrequest) { return subrequest.wait_until(until); });
     // Only its own loop uses each element.
-    const auto visits = std::make_shared<std::vector<Visit*>>(stops_.size());
+    const auto subrequests = std::make_shared<std::vector<Subrequest*>>(stops_.size());
     std::atomic<bool> is_over{false};
-    const auto wait_here = [&](Visit& visit, std::size_t place) -> Task<void> {
+    const auto wait_here = [&](Subrequest& subrequest, std::size_t place) -> Task<void> {
         std::vector<Waiter> waiters(stops_[place].parts.size());
         for (auto waiter = waiters.begin(); const Part* const part : stops_[place].parts) {
             if (!part->is_fetched || part->taken.failure) continue;
             const QueueHandle queue =
-                exchange_.port().queues.queues_on(visit.loop()).find(LiveQueues::key_of(part->name));
+                exchange_.port().queues.queues_on(subrequest.loop()).find(LiveQueues::key_of(part->name));
             if (!queue) co_return;
             // A member's locked records may wait in a queue that is opening.
             if (!queue->is_open()) {
                 queue->watch(*waiter);
             } else if (queue->ready() == 0) {
                 queue->enlist(*waiter);
-            } else if (is_overtaken(*part, *queue) || queue->seat(holder_, session_.number)) {
+            } else if (is_overtaken(*part, *queue) || queue->attach(holder_, session_.number)) {
                 co_return;
             }
-            (waiter++)->visit = &visit;
+            (waiter++)->subrequest = &subrequest;
         }
-        (*visits)[place] = &visit;
-        if (!is_over) co_await visit.wait_until(until);
-        (*visits)[place] = nullptr;
+        (*subrequests)[place] = &subrequest;
+        if (!is_over) co_await subrequest.wait_until(until);
+        (*subrequests)[place] = nullptr;
     };
     const auto wait_there = [&](std::size_t place) -> Task<Result<void>> {
-        co_await exchange_.visit(*stops_[place].loop, [&](Visit& visit) { return wait_here(visit, place); });
+        co_await exchange_.run_on(*stops_[place].loop,
+                                  [&](Subrequest& subrequest) { return wait_here(subrequest, place); });
         if (is_over.exchange(true)) co_return ok();
         for (std::size_t other = 0; other < stops_.size(); ++other) {
             if (other == place) continue;
-            post(stops_[other].loop->runtime.executor, [visits, other] {
-                if ((*visits)[other] != nullptr) (*visits)[other]->wake();
+            post(stops_[other].loop->runtime.executor, [subrequests, other] {
+                if ((*subrequests)[other] != nullptr) (*subrequests)[other]->wake();
             });
         }
         co_return ok();
@@ -428,13 +432,13 @@ Task<void> Sharing::wait(MonotonicTime until) {
     (void)co_await for_each_at_once(exchange_.loop().sliced, stops_.size(), wait_there, stops_.size());
 }
 
-Task<void> Sharing::sync(Visit& visit, Stop& stop) {
-    const Deadline deadline = Deadline::after(visit.clock(), kProofLimit);
+Task<void> Sharing::sync(Subrequest& subrequest, Stop& stop) {
+    const Deadline deadline = Deadline::after(subrequest.clock(), kProofLimit);
     stop.has_steps = false;
     for (Part* const part : stop.parts) {
         const QueueHandle queue = std::exchange(part->queue, nullptr);
         if (!queue) continue;
-        if (Failure failure = co_await queue->sync(visit, deadline, part->depends_on, holder_, part->taken)) {
+        if (Failure failure = co_await queue->sync(subrequest, deadline, part->depends_on, holder_, part->taken)) {
             part->must_step = true;
             fail(*part, std::move(failure));
         }

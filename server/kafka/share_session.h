@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // A connection keeps this state for a share consumer (docs/internals/decisions/queues.md).
-// Thread rule: the session's loop. The visits of a request may use it while that loop waits for them.
+// Thread rule: the session's loop. The subrequests of a request may use it while that loop waits for them.
 #pragma once
 
 #include <chrono>

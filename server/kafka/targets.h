@@ -33,9 +33,9 @@ struct Group {
 // Leaves out the targets that have failed.
 std::vector<Group> group_by_loop(const Exchange& exchange, std::span<const Target> targets);
 
-// Visits all loops at once. Each visit may change what belongs to its own targets.
-using GroupWork = std::function<Task<void>(Visit&, std::span<const std::size_t> places)>;
-Task<void> visit_groups(Exchange& exchange, const std::vector<Group>& groups, GroupWork work);
+// Runs on all loops at once. Each subrequest may change what belongs to its own targets.
+using GroupWork = std::function<Task<void>(Subrequest&, std::span<const std::size_t> places)>;
+Task<void> run_on_loops(Exchange& exchange, const std::vector<Group>& groups, GroupWork work);
 
 // Puts a question to each target that has not failed, on its container's loop, and waits until clients may see the
 // answers. The answers' errors become the targets' failures. Questions run side by side.

@@ -99,8 +99,8 @@ Task<Failure> ask_id(Exchange& exchange, std::string id, RequestKind kind, std::
     std::optional<std::string> creator;
     if (exchange.header().call == Call::kInitProducerId) creator = caller.name();
     Failure failure;
-    co_await exchange.visit(exchange.loop().home_of(place), [&](Visit& visit) -> Task<void> {
-        failure = co_await run_on_id(visit, key, kind, step, creator);
+    co_await exchange.run_on(exchange.loop().home_of(place), [&](Subrequest& subrequest) -> Task<void> {
+        failure = co_await run_on_id(subrequest, key, kind, step, creator);
     });
     if (failure.code == Code::kNetworkException) {
         refuse_old_connection(exchange);
@@ -316,9 +316,9 @@ Task<ListTransactionsResponse> serve(Exchange& exchange, ListTransactionsRequest
     };
     for (Loop* const loop : exchange.shared().loops) {
         Failure failure;
-        co_await exchange.visit(*loop, [&](Visit& visit) -> Task<void> {
+        co_await exchange.run_on(*loop, [&](Subrequest& subrequest) -> Task<void> {
             failure = co_await ask_loop_coordinators(
-                visit, [&](groups::Coordinator& one) { return one.visit_ids(caller.scope, list); });
+                subrequest, [&](groups::Coordinator& one) { return one.visit_ids(caller.scope, list); });
         });
         if (failure) co_return ListTransactionsResponse{.error_code = exchange.note(failure)};
     }

@@ -109,14 +109,14 @@ protected:
         return call<DescribeTransactionsResponse>(client, DescribeTransactionsRequest{{id}}).transaction_states.at(0);
     }
     // Speaks as another node does, but has no token.
-    wire::Message send_steps(const Bytes& errand) {
+    wire::Message send_steps(const Bytes& marker) {
         const auto send = [&]() -> Task<Result<wire::Message>> {
             const Runtime runtime = client_node_.runtime();
             MR_CO_TRY(auto stream,
                       co_await runtime.network.connect({"server", 12345}, Deadline::after(runtime.clock, 1s)));
             transport::Connection connection{runtime, std::move(stream), {}};
             ByteBuffer frame;
-            wire::encode(wire::TransactionSteps{1, "", errand}, frame);
+            wire::encode(wire::TransactionSteps{1, "", marker}, frame);
             connection.send(std::move(frame));
             const auto frames = co_await connection.receive();
             co_await connection.close();
@@ -442,13 +442,13 @@ TEST_P(KafkaTransactions, APartAbortsOnlyWhatEveryCoordinatorDenies) {
     work(client, slow, 1);
     // No coordinator has sent this begin.
     Transactor lost = started(client, "lost");
-    const groups::Errand begin{groups::Act::kBegin,
-                               {described(client, "lost").producer_id, 0},
-                               1,
-                               1min,
-                               "kafka",
-                               {{"out", 0, "kafka/out/0.#epoch.0"}, {.name = "g"}}};
-    ASSERT_TRUE(std::holds_alternative<wire::SegmentRead>(send_steps(groups::encode_errand(begin))));
+    const groups::TransactionMarker begin{groups::MarkerType::kBegin,
+                                          {described(client, "lost").producer_id, 0},
+                                          1,
+                                          1min,
+                                          "kafka",
+                                          {{"out", 0, "kafka/out/0.#epoch.0"}, {.name = "g"}}};
+    ASSERT_TRUE(std::holds_alternative<wire::SegmentRead>(send_steps(groups::encode_marker(begin))));
     ASSERT_EQ(write(client, lost, "out", 0, "lost"), Code::kNone);
     ASSERT_EQ(send_offset(client, lost, 9), Code::kNone);
 

@@ -17,7 +17,7 @@ constexpr int kKeptSweeps = 5;
 // By default, a consumer may take this long between two polls.
 constexpr int kDroppedReadSweeps = 300;
 
-void wake_fetch(Waiter* one) { one->visit->wake(); }
+void wake_fetch(Waiter* one) { one->subrequest->wake(); }
 
 // The container still gives the partition's ends.
 Task<topics::Fetched> fetch_prelude(Preludes& preludes, container::Container& container,

@@ -15,7 +15,7 @@
 
 #include "segmentstore/topics/partitions.h"
 #include "server/kafka/fetch_session.h"
-#include "server/topics/visit.h"
+#include "server/topics/subrequest.h"
 
 namespace millrace::kafka::port {
 

@@ -12,7 +12,7 @@ namespace {
 
 constexpr std::chrono::seconds kQueueIdleAfter{30};
 // A truncation, a cleaning and the other windows' need for memory wake nobody.
-constexpr std::chrono::seconds kQueueTendEvery{1};
+constexpr std::chrono::seconds kMaintenanceEvery{1};
 // A woken worker may take its records from another queue. Others are woken after this time.
 constexpr std::chrono::milliseconds kPromiseLife{20};
 constexpr std::chrono::milliseconds kMemoryPause{20};
@@ -48,14 +48,14 @@ QueueHandle LiveQueues::open(const QueueName& name, Failure& failure) {
     }
     const std::shared_ptr<groups::Coordinator> coordinator = coordinator_of(loop_, container);
     // The groups' budget counts a queue only once it is stored.
-    if (commons_.queues > loop_.shared.options.memory_bytes / 3 / groups::kQueueWeight &&
+    if (service_.queues > loop_.shared.options.memory_bytes / 3 / groups::kQueueWeight &&
         coordinator->find_queue(key) == nullptr)
         return fail({Code::kKafkaStorageError, "the node has too many queues; raise kafka-memory-bytes"});
-    const QueueHandle queue = queues_[key] = std::make_shared<LiveQueue>(loop_, commons_, name, container, coordinator);
-    ++commons_.queues;
+    const QueueHandle queue = queues_[key] = std::make_shared<LiveQueue>(loop_, service_, name, container, coordinator);
+    ++service_.queues;
     gate_.spawn(loop_.runtime.executor, [this, key, queue]() -> Task<void> {
         co_await queue->run();
-        --commons_.queues;
+        --service_.queues;
         if (const auto found = queues_.find(key); found != queues_.end() && found->second == queue)
             queues_.erase(found);
     });
@@ -64,44 +64,45 @@ QueueHandle LiveQueues::open(const QueueName& name, Failure& failure) {
 
 void LiveQueues::review() {
     for (const auto& [key, queue] : queues_) {
-        if (queue->is_over()) queue->poke();
+        if (queue->is_over()) queue->notify();
     }
 }
 
 Task<void> LiveQueues::close() {
     gate_.shut();
     review();
-    if (gate_.inside() > 0) co_await commons_.shut();
+    if (gate_.inside() > 0) co_await service_.shut();
     co_await gate_.close();
 }
 
-LiveQueue::LiveQueue(Loop& loop, QueueCommons& commons, QueueName name, ContainerHandle container,
+LiveQueue::LiveQueue(Loop& loop, QueueService& service, QueueName name, ContainerHandle container,
                      std::shared_ptr<groups::Coordinator> coordinator)
     : loop_{loop},
-      commons_{commons},
+      service_{service},
       name_{std::move(name)},
       container_{std::move(container)},
       coordinator_{std::move(coordinator)} {}
 
 Task<void> LiveQueue::run() {
     while (!is_over()) {
-        is_poked_ = false;
-        const MonotonicTime until = tend();
+        is_notified_ = false;
+        const MonotonicTime until = maintain();
         wake_waiters();
-        if (is_poked_ || is_over())
+        if (is_notified_ || is_over())
             co_await yield();
         else
-            co_await poked_.wait_until(loop_.runtime.clock, promised_ > 0 ? std::min(until, promised_until_) : until);
+            co_await notified_.wait_until(loop_.runtime.clock,
+                                          promised_ > 0 ? std::min(until, promised_until_) : until);
     }
     unlink();
     report_drops();
     close_window();
     wake_waiters();
-    co_await chores_.close();
+    co_await tasks_.close();
 }
 
-void LiveQueue::poke() {
-    if (!std::exchange(is_poked_, true)) poked_.notify_all();
+void LiveQueue::notify() {
+    if (!std::exchange(is_notified_, true)) notified_.notify_all();
 }
 
 bool LiveQueue::is_busy() const { return now() < used_until_ || !waiters_.empty() || (window_ && queue_->dying() > 0); }
@@ -112,17 +113,17 @@ void LiveQueue::use() {
     // A reset may have failed to reach this node.
     ask_at_ = time;
     account();
-    poke();
+    notify();
 }
 
-MonotonicTime LiveQueue::tend() {
+MonotonicTime LiveQueue::maintain() {
     const MonotonicTime time = now();
-    const auto start = [this](bool& is_running, Task<void> (LiveQueue::*chore)()) {
+    const auto start = [this](bool& is_running, Task<void> (LiveQueue::*task)()) {
         is_running = true;
-        chores_.spawn(loop_.runtime.executor, [this, &is_running, chore]() -> Task<void> {
-            co_await (this->*chore)();
+        tasks_.spawn(loop_.runtime.executor, [this, &is_running, task]() -> Task<void> {
+            co_await (this->*task)();
             is_running = false;
-            poke();
+            notify();
         });
     };
     if (!is_asking_ && (must_ask_ || time >= ask_at_)) {
@@ -130,7 +131,7 @@ MonotonicTime LiveQueue::tend() {
         has_ended_ = !must_ask_ && !window_ && (refusal_ || (!is_busy() && time > began_ + kStepLimit));
         if (!has_ended_) start(is_asking_, &LiveQueue::ask);
     }
-    MonotonicTime until = is_asking_ ? time + kQueueTendEvery : ask_at_;
+    MonotonicTime until = is_asking_ ? time + kMaintenanceEvery : ask_at_;
     if (!is_open() || !follow_partition()) return until;
 
     // A lock must not expire while its reply waits for the disk.
@@ -139,7 +140,7 @@ MonotonicTime LiveQueue::tend() {
         stalled_since_ = std::min(stalled_since_, time);
     } else {
         // No worker could renew or settle meanwhile.
-        if (std::exchange(stalled_since_, MonotonicTime::max()) < time - 2 * kQueueTendEvery)
+        if (std::exchange(stalled_since_, MonotonicTime::max()) < time - 2 * kMaintenanceEvery)
             window_->restart_times(coordinator_->now());
         window_->expire(coordinator_->now());
         if (window_->due() != groups::Time::max())
@@ -154,7 +155,7 @@ MonotonicTime LiveQueue::tend() {
         unlink();
     else if (may_grow_ && !is_linked() && window_->filled() >= readable_end_)
         topics::Partitions::wait(*container_, partition().name, *this);
-    if (is_busy() || queue_->locked() > 0) until = std::min(until, time + kQueueTendEvery);
+    if (is_busy() || queue_->locked() > 0) until = std::min(until, time + kMaintenanceEvery);
     for (const MonotonicTime next : {read_at_, top_up_at_, write_at_, held_until_, report_drops()}) {
         if (next > time) until = std::min(until, next);
     }
@@ -162,7 +163,7 @@ MonotonicTime LiveQueue::tend() {
 }
 
 void LiveQueue::wake_waiters() {
-    const auto wake = [](Waiter* one) { one->visit->wake(); };
+    const auto wake = [](Waiter* one) { one->subrequest->wake(); };
     watchers_.clear_and_dispose(wake);
     if (now() >= promised_until_) promised_ = 0;
     if (waiters_.empty()) return;
@@ -173,12 +174,12 @@ void LiveQueue::wake_waiters() {
     }
 }
 
-Task<void> LiveQueue::wait_for(Visit& visit, MonotonicTime until, std::function<bool()> is_done) {
-    while (!is_over() && !is_done() && !visit.is_cancelled() && now() < until) {
+Task<void> LiveQueue::wait_for(Subrequest& subrequest, MonotonicTime until, std::function<bool()> is_done) {
+    while (!is_over() && !is_done() && !subrequest.is_cancelled() && now() < until) {
         Waiter watcher;
-        watcher.visit = &visit;
+        watcher.subrequest = &subrequest;
         watchers_.push_back(watcher);
-        co_await visit.wait_until(until);
+        co_await subrequest.wait_until(until);
     }
 }
 
@@ -186,7 +187,7 @@ Failure LiveQueue::failure() const {
     if (refusal_) return refusal_;
     if (is_over()) return not_leader();
     // The store's reserve would still admit a lock now and then.
-    if (container_->refusal() || (stalled_since_ < now() - kQueueTendEvery && loop_.shard.credits().log_short()))
+    if (container_->refusal() || (stalled_since_ < now() - kMaintenanceEvery && loop_.shard.credits().log_short()))
         return full_disk_for_queue();
     if (!window_) return now() < began_ + kStepLimit ? Failure{} : terms_failure_;
     if (coordinator_->is_log_full())
@@ -201,31 +202,32 @@ std::size_t LiveQueue::ready() const {
     return records == 0 || now() < held_until_ || failure() ? 0 : records;
 }
 
-Task<Failure> LiveQueue::step(Visit& visit, Deadline deadline, container::Dependency& on, std::function<void()> step) {
-    if (!is_open()) co_await wait_for(visit, deadline.when(), [this] { return is_open() || failure(); });
+Task<Failure> LiveQueue::step(Subrequest& subrequest, Deadline deadline, container::Dependency& on,
+                              std::function<void()> step) {
+    if (!is_open()) co_await wait_for(subrequest, deadline.when(), [this] { return is_open() || failure(); });
     bool has_run = false;
     if (is_open()) {
-        visit.when_ready(RequestKind::kAdds, container_->id(), 0, [&](const ContainerHandle& ready) {
+        subrequest.when_ready(RequestKind::kAdds, container_->id(), 0, [&](const ContainerHandle& ready) {
             if (ready != container_ || !is_open() || container_->refusal() || !follow_partition()) return;
             step();
             on = store(true);
             has_run = true;
-            poke();
+            notify();
         });
-        if (!has_run) co_await visit.finish_held(deadline);
+        if (!has_run) co_await subrequest.finish_held(deadline);
     }
     if (has_run) co_return Failure{};
-    if (deadline.passed(visit.clock())) stalled_since_ = std::min(stalled_since_, now() - kStepLimit);
+    if (deadline.passed(subrequest.clock())) stalled_since_ = std::min(stalled_since_, now() - kStepLimit);
     if (loop_.shard.containers().moves_away(container_->id())) co_return not_leader();
     if (Failure why = failure(); why && why.code != Code::kCorruptMessage) co_return why;
     if (loop_.shard.credits().log_short()) co_return full_disk_for_queue();
     co_return Failure{Code::kKafkaStorageError, "the queue waits for its group, or for room in its log; try again"};
 }
 
-Task<Failure> LiveQueue::sync(Visit& visit, Deadline deadline, container::Dependency on, Holder holder,
+Task<Failure> LiveQueue::sync(Subrequest& subrequest, Deadline deadline, container::Dependency on, Holder holder,
                               const Taken& taken) {
     if (MR_MUTANT("queues.reply_before_sync")) co_return Failure{};
-    Failure failure = co_await visit.settle(container_, on, deadline);
+    Failure failure = co_await subrequest.settle(container_, on, deadline);
     for (const auto& [first, last, deliveries] : taken.ranges) {
         if (is_open() && window_->settle(holder, first, last + 1, Outcome::kRenew, coordinator_->now()) <= last - first)
             failure = {Code::kKafkaStorageError, "the locks have ended before they were stored; try again"};
@@ -237,7 +239,7 @@ Task<Failure> LiveQueue::sync(Visit& visit, Deadline deadline, container::Depend
 }
 
 void LiveQueue::count_deleted(std::int64_t records) {
-    commons_.metrics.deleted.add(static_cast<std::uint64_t>(records));
+    service_.metrics.deleted.add(static_cast<std::uint64_t>(records));
     unreported_deleted_ += records;
 }
 
@@ -253,35 +255,35 @@ MonotonicTime LiveQueue::report_drops() {
 
 container::Dependency LiveQueue::store(bool is_answer) {
     if (const std::int64_t dead = queue_->head().dead - std::exchange(counted_dead_, queue_->head().dead); dead > 0) {
-        commons_.metrics.dead.add(static_cast<std::uint64_t>(dead));
+        service_.metrics.dead.add(static_cast<std::uint64_t>(dead));
         if (settings().dead_letters.empty()) unreported_dead_ += dead;
     }
     if (const std::int64_t deleted = window_->take_deleted()) count_deleted(deleted);
     return coordinator_->store_queue(key_, is_answer);
 }
 
-bool LiveQueue::seat(Holder holder, std::uint64_t session) {
+bool LiveQueue::attach(Holder holder, std::uint64_t session) {
     if (!is_open()) return false;
-    Seat& seat = seats_[holder];
-    if (seat.session < session) {
-        seat = {session};
+    WorkerSession& worker = sessions_[holder];
+    if (worker.session < session) {
+        worker = {session};
         for (const auto& run : queue_->has_locks(holder) ? queue_->runs() : std::vector<groups::Queue::Run>{}) {
             for (std::int64_t offset = run.first; offset < run.end && run.mark.holder == holder; ++offset)
-                seat.owed.push_back(offset);
+                worker.owed.push_back(offset);
         }
     }
-    return seat.session == session && (!seat.owed.empty() || ready() > 0);
+    return worker.session == session && (!worker.owed.empty() || ready() > 0);
 }
 
-bool LiveQueue::has_seat(Holder holder, std::uint64_t session) const {
-    const auto seat = seats_.find(holder);
-    return seat != seats_.end() && seat->second.session == session;
+bool LiveQueue::is_attached(Holder holder, std::uint64_t session) const {
+    const auto worker = sessions_.find(holder);
+    return worker != sessions_.end() && worker->second.session == session;
 }
 
 void LiveQueue::owe(Holder holder, const std::vector<Taken::Range>& ranges) {
-    const auto seat = seats_.find(holder);
-    if (seat == seats_.end()) return;
-    std::vector<std::int64_t>& owed = seat->second.owed;
+    const auto worker = sessions_.find(holder);
+    if (worker == sessions_.end()) return;
+    std::vector<std::int64_t>& owed = worker->second.owed;
     for (const Taken::Range& range : ranges) {
         for (std::int64_t offset = range.first; offset <= range.last; ++offset) owed.push_back(offset);
     }
@@ -290,60 +292,60 @@ void LiveQueue::owe(Holder holder, const std::vector<Taken::Range>& ranges) {
 }
 
 void LiveQueue::leave(Holder holder, std::uint64_t session) {
-    const auto seat = seats_.find(holder);
-    if (seat == seats_.end() || seat->second.session != session) return;
-    seats_.erase(seat);
+    const auto worker = sessions_.find(holder);
+    if (worker == sessions_.end() || worker->second.session != session) return;
+    sessions_.erase(worker);
     if (is_open() && !settings().is_ordered && !container_->refusal()) settle(holder, 0, INT64_MAX, Outcome::kReturn);
-    poke();
+    notify();
 }
 
-groups::Window::Slots LiveQueue::choose(const Wish& wish) {
+groups::Window::Slots LiveQueue::choose(const TakeRequest& request) {
     if (may_miss_truncation()) return {};
     const std::size_t bytes_max =
-        std::min({wish.bytes_max, kTakenBytesMax, loop_.shared.cached_memory.bytes_max() / 3});
-    std::size_t count = std::min(wish.records_max, ready());
+        std::min({request.bytes_max, kTakenBytesMax, loop_.shared.cached_memory.bytes_max() / 3});
+    std::size_t count = std::min(request.records_max, ready());
     groups::Window::Slots slots;
-    if (wish.session != 0) {
-        if (!seat(wish.holder, wish.session)) return {};
+    if (request.session != 0) {
+        if (!attach(request.holder, request.session)) return {};
         std::size_t bytes = 0;
         int lacking = 0;
-        std::erase_if(seats_.at(wish.holder).owed, [&](std::int64_t offset) {
-            if (queue_->mark_at(offset).holder != wish.holder) return true;
-            if (slots.size() >= wish.records_max || bytes > bytes_max || lacking == kOwedReadsAtOnce) return false;
+        std::erase_if(sessions_.at(request.holder).owed, [&](std::int64_t offset) {
+            if (queue_->mark_at(offset).holder != request.holder) return true;
+            if (slots.size() >= request.records_max || bytes > bytes_max || lacking == kOwedReadsAtOnce) return false;
             const groups::Window::Slot* const slot = window_->need(offset);
             if (slot == nullptr)
                 ++lacking;
             else if (slot->is_deleted)
                 return true;
-            else if ((bytes += slot->size + kBatchHeaderBytes) <= bytes_max || (slots.empty() && wish.begins_reply))
+            else if ((bytes += slot->size + kBatchHeaderBytes) <= bytes_max || (slots.empty() && request.begins_reply))
                 slots.push_back(slot);
             return false;
         });
         if (!slots.empty()) return slots;
         // Clients ask for hundreds of records, so the first would take all keys.
         const std::size_t all = std::min(window_->unblocked(), static_cast<std::size_t>(settings().locks_max));
-        count = std::min(count, (all + seats_.size() - 1) / seats_.size());
+        count = std::min(count, (all + sessions_.size() - 1) / sessions_.size());
     }
     if (count == 0) return {};
     const std::size_t room = coordinator_->room_for_locks(key_, *queue_);
-    slots = window_->choose(std::clamp<std::size_t>(room, 1, count), bytes_max, wish.begins_reply);
+    slots = window_->choose(std::clamp<std::size_t>(room, 1, count), bytes_max, request.begins_reply);
     // The end of the oldest record frees memory.
     if (room > 0 || slots.empty() || slots.front() == window_->oldest()) return slots;
     held_until_ = now() + kMemoryPause;
     return {};
 }
 
-Taken LiveQueue::take(const Wish& wish, bool* is_alone) {
+Taken LiveQueue::take(const TakeRequest& request, bool* is_alone) {
     Taken taken{.lock = settings().lock};
-    const groups::Window::Slots slots = choose(wish);
+    const groups::Window::Slots slots = choose(request);
     if (slots.empty()) return taken;
     std::size_t bytes = kBatchHeaderBytes;
     for (const groups::Window::Slot* const slot : slots) bytes += slot->size + 32;
     MemoryBudget& budget = loop_.shared.cached_memory;
     if (!(taken.grant = budget.try_take(std::min(bytes, budget.bytes_max())))) {
-        if (!wish.begins_reply) return taken;
+        if (!request.begins_reply) return taken;
         if (bytes > kFreeBytes && slots.size() > 1)
-            return take({wish.holder, wish.session, slots.size() / 2, wish.bytes_max}, is_alone);
+            return take({request.holder, request.session, slots.size() / 2, request.bytes_max}, is_alone);
         if (bytes > kFreeBytes) {
             held_until_ = now() + kMemoryPause;
             return taken;
@@ -355,14 +357,14 @@ Taken LiveQueue::take(const Wish& wish, bool* is_alone) {
     taken.batches = Bytes{std::move(batches)};
     if (is_alone != nullptr) *is_alone = slots.front()->travels_alone();
     if (slots.front()->state == groups::RecordState::kLocked) {
-        std::erase_if(seats_.at(wish.holder).owed, [&](std::int64_t offset) {
+        std::erase_if(sessions_.at(request.holder).owed, [&](std::int64_t offset) {
             return std::ranges::binary_search(slots, offset, {}, &groups::Window::Slot::offset);
         });
     }
-    for (const groups::QueueRange& range : window_->lock(slots, wish.holder, coordinator_->now()))
+    for (const groups::QueueRange& range : window_->lock(slots, request.holder, coordinator_->now()))
         taken.ranges.push_back({range.first, range.end - 1, range.mark.deliveries});
     promised_ -= std::min(promised_, slots.size());
-    commons_.metrics.delivered.add(slots.size());
+    service_.metrics.delivered.add(slots.size());
     container_->count_served(partition().name, taken.batches.size());
     return taken;
 }

@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Serves one queue while this node has its container. A coroutine follows the group's terms, fills the window, ends
-// locks and writes dead letters, so that the steps of requests never suspend.
+// Serves one queue while this node has its container. It has these duties:
+//   - It runs the steps of requests, which lock and settle records, and appends their changes to the container's log.
+//   - It knows the sessions of share consumers, and wakes waiting workers.
+//   - A maintenance coroutine follows the group's terms, fills the window, ends locks and writes dead letters, so that
+//     the steps never suspend.
 // Thread rule: the container's loop, also for releasing a handle.
 #pragma once
 
@@ -13,7 +16,7 @@
 #include "common/runtime/backoff.h"
 #include "segmentstore/groups/coordinator.h"
 #include "segmentstore/groups/window.h"
-#include "server/queues/queue_commons.h"
+#include "server/queues/queue_service.h"
 #include "server/queues/queues.h"
 
 namespace millrace::kafka::queue_service {
@@ -24,7 +27,7 @@ using QueueHandle = std::shared_ptr<LiveQueue>;
 // The queues of one loop. Lifetime: close() must have completed before destruction.
 class LiveQueues {
 public:
-    LiveQueues(Loop& loop, QueueCommons& commons) : loop_{loop}, commons_{commons} {}
+    LiveQueues(Loop& loop, QueueService& service) : loop_{loop}, service_{service} {}
 
     // Null unless it is running.
     QueueHandle find(const groups::GroupKey& key) const;
@@ -42,7 +45,7 @@ public:
 
 private:
     Loop& loop_;
-    QueueCommons& commons_;
+    QueueService& service_;
     std::map<groups::GroupKey, QueueHandle> queues_;
     Gate gate_;
 };
@@ -50,7 +53,7 @@ private:
 class LiveQueue final : container::WaitingReader {
 public:
     using Outcome = groups::Window::Outcome;
-    struct Wish {
+    struct TakeRequest {
         Holder holder = 0;
         std::uint64_t session = 0;  // a later one has a higher number; 0: the worker has none
         std::size_t records_max = 0;
@@ -60,12 +63,12 @@ public:
     // For the group's first answer, and for room in the log.
     static constexpr std::chrono::seconds kStepLimit{5};
 
-    LiveQueue(Loop& loop, QueueCommons& commons, QueueName name, ContainerHandle container,
+    LiveQueue(Loop& loop, QueueService& service, QueueName name, ContainerHandle container,
               std::shared_ptr<groups::Coordinator> coordinator);
     // Returns once is_over().
     Task<void> run();
     // Makes run() look at everything again.
-    void poke();
+    void notify();
 
     const ContainerHandle& container() const { return container_; }
     bool is_over() const { return has_ended_ || coordinator_->is_stopped(); }
@@ -94,8 +97,8 @@ public:
     // Whether the group has answered since catch_up(true), and the effect is admitted to the log.
     bool has_fresh_terms() const { return !must_ask_ && !is_asking_ && !terms_failure_; }
     bool is_asking() const { return !is_over() && (must_ask_ || is_asking_); }
-    // Waits until `is_done` holds, until `until`, or until the visit is cancelled.
-    Task<void> wait_for(Visit& visit, MonotonicTime until, std::function<bool()> is_done);
+    // Waits until `is_done` holds, until `until`, or until the subrequest is cancelled.
+    Task<void> wait_for(Subrequest& subrequest, MonotonicTime until, std::function<bool()> is_done);
     // The waiter is woken for a ready record or a failure.
     void enlist(Waiter& waiter) { waiters_.push_back(waiter); }
     // This one is woken by any change.
@@ -103,17 +106,19 @@ public:
 
     // Calls `step` once the queue is open and the log has room, and appends what it has changed. A client may see the
     // result once `on` is settled. After a failure, `step` has not run.
-    Task<Failure> step(Visit& visit, Deadline deadline, container::Dependency& on, std::function<void()> step);
+    Task<Failure> step(Subrequest& subrequest, Deadline deadline, container::Dependency& on,
+                       std::function<void()> step);
     // Waits until then. The locks of `taken` count from that moment. After a failure, the worker must not get them.
-    Task<Failure> sync(Visit& visit, Deadline deadline, container::Dependency on, Holder holder, const Taken& taken);
+    Task<Failure> sync(Subrequest& subrequest, Deadline deadline, container::Dependency on, Holder holder,
+                       const Taken& taken);
     // Only a step may call these two. Sets `is_alone` if the reply must have no other record.
-    Taken take(const Wish& wish, bool* is_alone = nullptr);
+    Taken take(const TakeRequest& request, bool* is_alone = nullptr);
     std::int64_t settle(Holder holder, std::int64_t first, std::int64_t end, Outcome outcome);
 
     // Counts the session as one of the queue's workers. Returns whether take() may have records for it. A new session
     // first gets its member's locked records once more, because clients drop the acknowledgements of a lost one.
-    bool seat(Holder holder, std::uint64_t session);
-    bool has_seat(Holder holder, std::uint64_t session) const;
+    bool attach(Holder holder, std::uint64_t session);
+    bool is_attached(Holder holder, std::uint64_t session) const;
     // The session has ended. Without key order, that frees its locks.
     void leave(Holder holder, std::uint64_t session);
 
@@ -121,7 +126,7 @@ public:
     void describe(records::KafkaQueue& status);
 
 private:
-    struct Seat {
+    struct WorkerSession {
         std::uint64_t session = 0;
         std::vector<std::int64_t> owed{};  // ascending
     };
@@ -129,9 +134,9 @@ private:
     const Topic::Partition& partition() const { return name_.topic->partitions[static_cast<std::size_t>(name_.index)]; }
     MonotonicTime now() const { return loop_.runtime.clock.now(); }
     bool is_busy() const;
-    void on_readable() override { poke(); }
+    void on_readable() override { notify(); }
     // Returns when to call it again.
-    MonotonicTime tend();
+    MonotonicTime maintain();
     void wake_waiters();
     void count_deleted(std::int64_t records);
     // Logs the records that went without work, and without a dead letter. Returns when to call it again.
@@ -139,9 +144,9 @@ private:
     container::Dependency store(bool is_answer = false);
     // The reply with these records was not sent.
     void owe(Holder holder, const std::vector<Taken::Range>& ranges);
-    groups::Window::Slots choose(const Wish& wish);
+    groups::Window::Slots choose(const TakeRequest& request);
 
-    // ---- live_queue_chores.cc ----
+    // ---- live_queue_maintenance.cc ----
     Task<void> ask();
     Failure accept(const Result<ShareTerms>& terms);
     void close_window();
@@ -155,7 +160,7 @@ private:
     Task<void> write_letters();
 
     Loop& loop_;
-    QueueCommons& commons_;
+    QueueService& service_;
     const QueueName name_;
     const groups::GroupKey key_ = LiveQueues::key_of(name_);
     const ContainerHandle container_;
@@ -165,9 +170,9 @@ private:
     groups::Queue* queue_ = nullptr;  // valid while is_open()
     std::optional<groups::Window> window_;
     std::uint64_t generation_ = 0;  // rises when the window is replaced, or reads by other rules
-    std::map<Holder, Seat> seats_;
+    std::map<Holder, WorkerSession> sessions_;
     Waiters waiters_;
-    Waiters watchers_;          // woken by each tend()
+    Waiters watchers_;          // woken by each maintain()
     std::size_t promised_ = 0;  // ready records for which waiters were woken
     MonotonicTime promised_until_{};
     MonotonicTime used_until_{};
@@ -197,7 +202,7 @@ private:
     MonotonicTime write_at_{};
     Backoff write_backoff_{std::chrono::milliseconds{200}, std::chrono::seconds{10}};
 
-    // As the commons know them.
+    // As the service has counted them.
     std::atomic<std::size_t>* counted_in_ = nullptr;
     std::size_t counted_bytes_ = 0;
     std::int64_t counted_dead_ = 0;
@@ -207,9 +212,9 @@ private:
     MonotonicTime report_at_{};
 
     bool has_ended_ = false;
-    bool is_poked_ = false;
-    Signal poked_;
-    Gate chores_;
+    bool is_notified_ = false;
+    Signal notified_;
+    Gate tasks_;
 };
 
 }  // namespace millrace::kafka::queue_service

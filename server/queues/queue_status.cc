@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The part of QueueCommons that gathers the statuses of queues, and sweeps them.
+// The part of QueueService that gathers the statuses of queues, and sweeps them.
 #include <algorithm>
 #include <map>
 #include <set>
@@ -22,9 +22,10 @@ constexpr std::chrono::seconds kQueueStatusLimit{2};
 constexpr std::chrono::seconds kQueueRefreshLimit{10};
 
 // Lists the stored queues that are not running, and removes those of deleted topics.
-void find_resting_queues(Visit& visit, const LiveQueues& live, const QueuesRequest& request, StoredQueues& found) {
-    for (const auto& [place, coordinator] : visit.loop().coordinators) {
-        const ContainerHandle container = visit.find(place);
+void find_resting_queues(Subrequest& subrequest, const LiveQueues& live, const QueuesRequest& request,
+                         StoredQueues& found) {
+    for (const auto& [place, coordinator] : subrequest.loop().coordinators) {
+        const ContainerHandle container = subrequest.find(place);
         if (!container || coordinator->is_stopped()) continue;
         for (const groups::GroupKey& key : coordinator->queue_keys(request.scope(), request.group())) {
             if (live.find(key)) continue;
@@ -39,10 +40,10 @@ void find_resting_queues(Visit& visit, const LiveQueues& live, const QueuesReque
     }
 }
 
-Task<Failure> describe_loop_queues(Visit& visit, LiveQueues& live, const QueuesRequest& request,
+Task<Failure> describe_loop_queues(Subrequest& subrequest, LiveQueues& live, const QueuesRequest& request,
                                    const std::vector<QueueName>& names, records::KafkaGroups& reply) {
     const bool asks = request.action() == QueuesRequest::REFRESH_QUEUES;
-    const Deadline deadline = Deadline::after(visit.clock(), asks ? kQueueRefreshLimit : kQueueStatusLimit);
+    const Deadline deadline = Deadline::after(subrequest.clock(), asks ? kQueueRefreshLimit : kQueueStatusLimit);
     for (Failure elsewhere; const QueueName& name : names) (void)live.open(name, elsewhere);
     std::vector<QueueHandle> queues;
     for (auto one = live.all().lower_bound({request.scope(), request.group()}); one != live.all().end(); ++one) {
@@ -52,7 +53,7 @@ Task<Failure> describe_loop_queues(Visit& visit, LiveQueues& live, const QueuesR
     }
     std::map<ContainerId, ContainerHandle> containers;
     for (const QueueHandle& queue : queues) {
-        co_await queue->wait_for(visit, deadline.when(), [&] {
+        co_await queue->wait_for(subrequest, deadline.when(), [&] {
             return asks ? !queue->is_asking() : queue->is_current() || queue->ready() > 0;
         });
         // A queue that opens later asks by itself.
@@ -65,9 +66,9 @@ Task<Failure> describe_loop_queues(Visit& visit, LiveQueues& live, const QueuesR
     std::vector<container::Dependency> proofs;
     for (const auto& [place, container] : containers)
         proofs.push_back(container->fact(asks ? container->admitted() : container::Lsn{}));
-    const Deadline proof_by = Deadline::after(visit.clock(), asks ? kQueueRefreshLimit : kQueueStatusLimit);
+    const Deadline proof_by = Deadline::after(subrequest.clock(), asks ? kQueueRefreshLimit : kQueueStatusLimit);
     for (auto proof = proofs.begin(); const auto& [place, container] : containers) {
-        if (Failure failure = co_await visit.settle(container, *proof++, proof_by)) co_return failure;
+        if (Failure failure = co_await subrequest.settle(container, *proof++, proof_by)) co_return failure;
     }
     co_return Failure{};
 }
@@ -155,12 +156,12 @@ void publish_queues(const records::KafkaGroups& groups) {
 
 }  // namespace
 
-Task<records::KafkaGroups> QueueCommons::describe(records::KafkaGroupsRequest request) {
+Task<records::KafkaGroups> QueueService::describe(records::KafkaGroupsRequest request) {
     StoredQueues resting;
     std::map<Loop*, std::vector<QueueName>> names;
     for (Loop* const loop : shared_.loops) {
-        (void)co_await local_.on_loop(*loop, [&](Visit& visit) -> Task<Failure> {
-            find_resting_queues(visit, queues_on(*loop), request, resting);
+        (void)co_await local_.on_loop(*loop, [&](Subrequest& subrequest) -> Task<Failure> {
+            find_resting_queues(subrequest, queues_on(*loop), request, resting);
             co_return Failure{};
         });
         names[loop];
@@ -187,8 +188,8 @@ Task<records::KafkaGroups> QueueCommons::describe(records::KafkaGroupsRequest re
     if (resting.empty() && request.topics().empty() && queues == 0) co_return reply;
     (void)co_await for_each_at_once(shared_.loops, [&](Loop* loop) -> Task<Result<void>> {
         records::KafkaGroups part;
-        const Failure failure = co_await local_.on_loop(*loop, [&](Visit& visit) {
-            return describe_loop_queues(visit, queues_on(*loop), request, names.at(loop), part);
+        const Failure failure = co_await local_.on_loop(*loop, [&](Subrequest& subrequest) {
+            return describe_loop_queues(subrequest, queues_on(*loop), request, names.at(loop), part);
         });
         failure ? reply.add_troubles("a node's queues do not answer: " + failure.message) : reply.MergeFrom(part);
         co_return ok();
@@ -207,7 +208,7 @@ Task<records::KafkaGroups> QueueCommons::describe(records::KafkaGroupsRequest re
     co_return reply;
 }
 
-Task<void> QueueCommons::add_statuses(records::KafkaGroups& reply, bool is_described) {
+Task<void> QueueService::add_statuses(records::KafkaGroups& reply, bool is_described) {
     std::vector<records::KafkaGroup*> sharing;
     std::set<std::string> scopes;
     for (records::KafkaGroup& group : *reply.mutable_groups()) {
@@ -236,15 +237,15 @@ Task<void> QueueCommons::add_statuses(records::KafkaGroups& reply, bool is_descr
     (void)co_await for_each_at_once(std::move(sharing), join, 16);
 }
 
-void QueueCommons::publish(const records::KafkaGroups& groups) { publish_queues(groups); }
+void QueueService::publish(const records::KafkaGroups& groups) { publish_queues(groups); }
 
-Task<void> QueueCommons::sweep() {
+Task<void> QueueService::sweep() {
     (void)co_await describe(queues_request(QueuesRequest::QUEUES, "", ""));
     metrics.memory.set(static_cast<double>(window_bytes));
     co_await drop_writers();
 }
 
-void QueueCommons::describe_metrics() {
+void QueueService::describe_metrics() {
     const QueueMetrics registered;
     records::KafkaGroups example;
     example.add_groups()->mutable_queue();

@@ -8,7 +8,7 @@
 //   kUnsupportedVersion       the cluster's feature level has no queues
 //   kCorruptMessage           the next record is damaged
 //   all others                transient, with a message; the call may have taken effect
-// Thread rule: a call with a visit runs on the loop of the partition's container, Loop::home_of().
+// Thread rule: a call with a subrequest runs on the loop of the partition's container, Loop::home_of().
 #pragma once
 
 #include <chrono>
@@ -21,7 +21,7 @@
 
 namespace millrace::kafka::queue_service {
 
-class QueueCommons;
+class QueueService;
 
 struct QueueName {
     std::string scope;
@@ -58,21 +58,22 @@ struct Settlement {
     bool was_held = false;  // the result; false: the holder has no such lock, and nothing has changed
 };
 
-// Locks nothing. Returns once some of the queues have ready records or fail, at `until`, or after visit.cancel().
-// The result has an element for each queue. REQUIRES: all lie on the visit's loop.
+// Locks nothing. Returns once some of the queues have ready records or fail, at `until`, or after subrequest.cancel().
+// The result has an element for each queue. REQUIRES: all lie on the subrequest's loop.
 struct Readiness {
     Failure failure{};
     std::size_t ready = 0;
 };
-Task<std::vector<Readiness>> wait_for_queues(QueueCommons& commons, Visit& visit, std::vector<QueueName> names,
-                                             MonotonicTime until);
+Task<std::vector<Readiness>> wait_for_queues(QueueService& service, Subrequest& subrequest,
+                                             std::vector<QueueName> names, MonotonicTime until);
 
 // Locks the oldest ready records, and returns once that is durable. The first may exceed `bytes_max`. It does not wait
 // for new records, and at most a second for stored ones.
-Task<Taken> take_from_queue(QueueCommons& commons, Visit& visit, QueueName name, Holder holder, std::size_t records_max,
-                            std::size_t bytes_max);
+Task<Taken> take_from_queue(QueueService& service, Subrequest& subrequest, QueueName name, Holder holder,
+                            std::size_t records_max, std::size_t bytes_max);
 
 // Returns once the settlements are durable. After a failure, their results mean nothing.
-Task<Failure> settle_in_queue(QueueCommons& commons, Visit& visit, QueueName name, std::span<Settlement> settlements);
+Task<Failure> settle_in_queue(QueueService& service, Subrequest& subrequest, QueueName name,
+                              std::span<Settlement> settlements);
 
 }  // namespace millrace::kafka::queue_service

@@ -6,7 +6,7 @@
 #include "common/telemetry/metrics.h"
 #include "server/kafka/testing/rig/sharer.h"
 #include "server/kafka/testing/transactor.h"
-#include "server/queues/queue_commons.h"
+#include "server/queues/queue_service.h"
 #include "tests/sim/scoped_mutant.h"
 #include "tests/sim/seeded_test.h"
 
@@ -39,7 +39,7 @@ protected:
                       Code::kNone);
     }
     Sharer worker(const std::string& name) { return {name, topic_, &connect()}; }
-    // Returns each value with its count, and prepares the verdict.
+    // Returns each value with its count, and prepares the acknowledgement.
     Values take(Sharer& sharer, std::optional<Verdict> verdict = {}) {
         world_.run_for(200ms);
         const auto response = call<ShareFetchResponse>(*sharer.client, sharer.fetch(partitions_));
@@ -164,7 +164,7 @@ TEST_F(KafkaQueues, KeepAKeyWithItsWorkerThroughACrash) {
     EXPECT_EQ(status().locked(), 0);
 }
 
-TEST_F(KafkaQueues, TakeNoVerdictOnAnOlderCopyOfARecord) {
+TEST_F(KafkaQueues, TakeNoAcknowledgementOfAnOlderCopyOfARecord) {
     begin({kByKey, {"share.record.lock.duration.ms", "3600000"}});
     write({"a1", "a2"});
     Sharer ann = worker("ann");
@@ -414,7 +414,7 @@ TEST_F(KafkaQueues, NeedTheFifthLevel) {
 }
 
 // Goal: no key is at two workers or out of order, and no accepted record comes again, while the server fails.
-// Method: like Kafka's clients, the workers drop their verdicts with a session. Some records take long.
+// Method: like Kafka's clients, the workers drop their acknowledgements with a session. Some records take long.
 class QueueFaults : public sim::SeededTest, protected QueueRig {
 protected:
     static constexpr int kRecords = 25;  // of each key

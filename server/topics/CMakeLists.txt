@@ -2,7 +2,7 @@
 #
 # topics: what groups, queues and the Kafka port need alike: the event loops, the topics' metadata, and preludes.
 millrace_library(topic_service
-  SOURCES control.cc node_client.cc preludes.cc shared.cc topic_cache.cc visit.cc
+  SOURCES control.cc node_client.cc preludes.cc shared.cc subrequest.cc topic_cache.cc
   USES auth base client container frontend kafka kafka_batch kafka_groups model proto rpc runtime store telemetry
     topics wire
   LIBRARIES ${MILLRACE_RE2})

@@ -22,7 +22,7 @@
 
 namespace millrace::kafka::groups {
 class Coordinator;
-class Messenger;
+class MarkerChannel;
 }  // namespace millrace::kafka::groups
 
 namespace millrace::kafka::topic_service {
@@ -69,8 +69,8 @@ struct Loop {
     const Executor sliced = in_time_slices(runtime.executor, runtime.clock);
     topics::Partitions partitions;
     std::map<ContainerId, std::shared_ptr<groups::Coordinator>> coordinators;
-    groups::Messenger* messenger = nullptr;  // for those coordinators
-    Decompressor decompressor;               // use its result before you suspend
+    groups::MarkerChannel* marker_channel = nullptr;  // for those coordinators
+    Decompressor decompressor;                        // use its result before you suspend
     RateLimit refusals = kPeerLogLimit;
 };
 

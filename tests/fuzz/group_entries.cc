@@ -58,8 +58,8 @@ void kafka_group_changes(ByteView input) {
     for (const auto& member : group.describe().members) {
         const kafka::JoinGroupRequest join{"g",        10'000,     10'000, member.member_id, member.group_instance_id,
                                            "consumer", {{"range"}}};
-        Survey survey;
-        group.join(join, {1}, survey, {rules, random, now});
+        StepInputs inputs;
+        group.join(join, {1}, inputs, {rules, random, now});
     }
     for (int step = 0; step < 4; ++step) group.tick({rules, random, now += std::chrono::days{4}});
     ByteBuffer whole;
@@ -70,14 +70,14 @@ void kafka_group_changes(ByteView input) {
         Attempt attempt;
         if (step == 1) (void)id.init({}, Time{1}, 1, attempt, {rules, random, now});
         id.tick({rules, random, now += std::chrono::days{4}});
-        for (const Errand& errand : id.take_errands())
-            id.report(errand, std::vector(errand.parts.size(), kafka::Code::kNone), now);
+        for (const TransactionMarker& marker : id.take_markers())
+            id.report(marker, std::vector(marker.parts.size(), kafka::Code::kNone), now);
     }
     // The same bytes also serve as a request between nodes.
     const auto frame = wire::decode_transaction_steps(input);
-    if (const Result<Errand> errand = decode_errand(frame ? frame->errand.view() : input)) {
-        MR_CHECK(decode_errand(encode_errand(*errand)).value() == *errand);
-        (void)group.perform(*errand, {rules, random, now});
+    if (const Result<TransactionMarker> marker = decode_marker(frame ? frame->marker.view() : input)) {
+        MR_CHECK(decode_marker(encode_marker(*marker)).value() == *marker);
+        (void)group.perform(*marker, {rules, random, now});
     }
 }
 

@@ -5,11 +5,11 @@
 
 #include "common/kafka/messages/access.h"
 #include "common/kafka/messages/cluster.h"
+#include "common/kafka/messages/group_heartbeats.h"
 #include "common/kafka/messages/groups.h"
 #include "common/kafka/messages/offsets.h"
 #include "common/kafka/messages/records.h"
 #include "common/kafka/messages/replicas.h"
-#include "common/kafka/messages/rosters.h"
 #include "common/kafka/messages/share_offsets.h"
 #include "common/kafka/messages/share_records.h"
 #include "common/kafka/messages/topics.h"

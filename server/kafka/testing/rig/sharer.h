@@ -33,7 +33,7 @@ struct Delivery : FetchedRecord {
 };
 
 struct Sharer {
-    // The next request has this verdict.
+    // The next request has this acknowledgement.
     void judge(std::int32_t partition, std::int64_t offset, std::int8_t verdict) {
         verdicts[partition][offset] = verdict;
     }

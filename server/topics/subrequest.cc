@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/topics/visit.h"
+#include "server/topics/subrequest.h"
 
 #include <utility>
 
@@ -7,19 +7,19 @@
 
 namespace millrace::kafka::topic_service {
 
-ContainerHandle Visit::find(ContainerId place) const {
+ContainerHandle Subrequest::find(ContainerId place) const {
     const ContainerHandle& container = loop_.shard.containers().find(place);
     return container && !container->stopped() ? container : nullptr;
 }
 
-Task<ContainerHandle> Visit::enter(ContainerId place, Deadline deadline) {
+Task<ContainerHandle> Subrequest::enter(ContainerId place, Deadline deadline) {
     when_ready(RequestKind::kOther, place, 0, [](const ContainerHandle&) {});
     co_await finish_held(deadline);
     co_return find(place);
 }
 
-void Visit::when_ready(RequestKind kind, ContainerId place, std::size_t bytes,
-                       UniqueFunction<void(const ContainerHandle&)> admit) {
+void Subrequest::when_ready(RequestKind kind, ContainerId place, std::size_t bytes,
+                            UniqueFunction<void(const ContainerHandle&)> admit) {
     const container::AdmissionCredits::Claim claim{loop_.shard.credits(), bytes};
     if (!held_.has_to_wait(kind, place)) return admit(find(place));
     ++unanswered_;
@@ -30,13 +30,13 @@ void Visit::when_ready(RequestKind kind, ContainerId place, std::size_t bytes,
     held_.hold(kind, place, bytes, std::move(answer), {});
 }
 
-Task<void> Visit::finish_held(Deadline deadline) {
+Task<void> Subrequest::finish_held(Deadline deadline) {
     while (unanswered_ > 0 && !is_cancelled_ && !deadline.passed(clock()))
         co_await changed_.wait_until(clock(), deadline.when());
     if (unanswered_ > 0) held_.stop();
 }
 
-Task<Failure> Visit::settle(ContainerHandle container, container::Dependency on, Deadline deadline) {
+Task<Failure> Subrequest::settle(ContainerHandle container, container::Dependency on, Deadline deadline) {
     if (container->settled(on) || MR_MUTANT("kafka.acknowledge_before_sync")) co_return Failure{};
     is_settled_ = [&] { return container->settled(on); };
     hindrance_ = nullptr;
@@ -50,38 +50,38 @@ Task<Failure> Visit::settle(ContainerHandle container, container::Dependency on,
                           ", so the outcome is unknown; try again"};
 }
 
-bool Visit::on_committed(ContainerId, container::Lsn) {
+bool Subrequest::on_committed(ContainerId, container::Lsn) {
     if (!is_settled_()) return true;
     changed_.notify_all();
     return false;
 }
 
-void Visit::on_full(ContainerId) {
+void Subrequest::on_full(ContainerId) {
     hindrance_ = "the disk is full";
     changed_.notify_all();
 }
 
-void Visit::on_stopped(ContainerId) {
+void Subrequest::on_stopped(ContainerId) {
     hindrance_ = "the container has stopped here";
     changed_.notify_all();
 }
 
-Task<void> Visit::wait_until(MonotonicTime when) {
+Task<void> Subrequest::wait_until(MonotonicTime when) {
     while (!is_woken_ && !is_cancelled_ && clock().now() < when) co_await changed_.wait_until(clock(), when);
     is_woken_ = false;
 }
 
-void Visit::wake() {
+void Subrequest::wake() {
     is_woken_ = true;
     changed_.notify_all();
 }
 
-void Visit::cancel() {
+void Subrequest::cancel() {
     is_cancelled_ = true;
     changed_.notify_all();
 }
 
-Task<void> Visit::close() {
+Task<void> Subrequest::close() {
     held_.stop();
     return gate_.close();
 }

@@ -50,13 +50,13 @@ struct DeadLetter {
     std::vector<EventHeader> headers{};
 };
 
-class QueueCommons final : public QueueStatuses {
+class QueueService final : public QueueStatuses {
 public:
     using Terms = std::shared_ptr<const Result<ShareTerms>>;
 
     // The arguments must outlive this object.
-    QueueCommons(Shared& shared, LocalGroups& local, GroupAdmin& admin);
-    ~QueueCommons();
+    QueueService(Shared& shared, LocalGroups& local, GroupAdmin& admin);
+    ~QueueService();
 
     // Call this for each loop in order, before the first request. The store owns the queues.
     void add_loop(LiveQueues& live) { loops_.push_back(&live); }

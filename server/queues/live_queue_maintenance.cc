@@ -70,7 +70,7 @@ Task<void> LiveQueue::ask() {
     co_await coordinator_->wait_until_loaded(now() + kStepLimit);
     if (is_over()) co_return;
     if (coordinator_->is_loaded()) {
-        const QueueCommons::Terms terms = co_await commons_.ask_terms(name_.scope, name_.group);
+        const QueueService::Terms terms = co_await service_.ask_terms(name_.scope, name_.group);
         if (is_over()) co_return;
         terms_failure_ = accept(*terms);
     } else {
@@ -173,7 +173,7 @@ bool LiveQueue::follow_partition() {
         // The sweep removes what is stored.
         refusal_ = no_partition();
         has_ended_ = true;
-        poke();
+        notify();
         return false;
     }
     readable_end_ = (settings().is_committed ? view.stable : view.end).number();
@@ -206,26 +206,26 @@ bool LiveQueue::follow_partition() {
 void LiveQueue::account() {
     std::atomic<std::size_t>* kind = nullptr;
     if (window_ && (window_->size() > 0 || window_->filled() < readable_end_))
-        kind = is_busy() ? &commons_.busy_windows : &commons_.idle_windows;
+        kind = is_busy() ? &service_.busy_windows : &service_.idle_windows;
     if (kind != counted_in_) {
         if (counted_in_ != nullptr) --*counted_in_;
         if ((counted_in_ = kind) != nullptr) ++*kind;
     }
     // A busy window may exceed its limit by half, for the records that it reads again.
     if (kind != nullptr) {
-        const bool keeps_bytes = kind == &commons_.busy_windows;
+        const bool keeps_bytes = kind == &service_.busy_windows;
         window_->set_limit(
-            std::min(commons_.window_bytes_max() / (keeps_bytes ? 2 : 4) / *kind, groups::kWindowBytesMax),
+            std::min(service_.window_bytes_max() / (keeps_bytes ? 2 : 4) / *kind, groups::kWindowBytesMax),
             keeps_bytes);
     }
     const std::size_t bytes = window_ ? window_->weight() : 0;
-    commons_.window_bytes += bytes - std::exchange(counted_bytes_, bytes);
+    service_.window_bytes += bytes - std::exchange(counted_bytes_, bytes);
 }
 
 void LiveQueue::catch_up(bool asks) {
     must_ask_ = must_ask_ || asks;
     wanted_end_ = topics::PartitionView{*container_, partition().name}.end.number();
-    if (asks || !is_current()) poke();
+    if (asks || !is_current()) notify();
 }
 
 bool LiveQueue::is_current() {
@@ -240,7 +240,7 @@ std::optional<std::int64_t> LiveQueue::next_read() const {
     if (filled >= readable_end_ || (!is_busy() && filled >= wanted_end_) || !window_->has_room()) return std::nullopt;
     if (!window_->has_room(3) && (window_->ready() > 0 || now() < top_up_at_)) return std::nullopt;
     // The other windows may not have shrunk to their shares yet.
-    if (window_->size() > 0 && commons_.window_bytes > commons_.window_bytes_max()) return std::nullopt;
+    if (window_->size() > 0 && service_.window_bytes > service_.window_bytes_max()) return std::nullopt;
     return filled;
 }
 
@@ -354,7 +354,7 @@ Task<void> LiveQueue::write_letters() {
     // Otherwise a record could have a letter, and still be accepted after a crash.
     if (letters.empty() || !co_await container_->wait_settled(store())) co_return;
     Result<void> written = Error{ErrorCode::kFailedPrecondition, "the group reads that topic itself; name another"};
-    if (target != name_.topic->name) written = co_await commons_.write(name_.scope, target, std::move(letters));
+    if (target != name_.topic->name) written = co_await service_.write(name_.scope, target, std::move(letters));
     if (!is_open() || generation != generation_) co_return;
     if (written) {
         for (const std::int64_t offset : offsets) window_->bury(offset);

@@ -6,7 +6,7 @@
 namespace millrace::kafka::testing {
 namespace {
 
-class KafkaRosters : public PortTest {
+class KafkaGroupHeartbeats : public PortTest {
 protected:
     static constexpr const char* kTarget = "errors.deadletterqueue.topic.name";
     static constexpr const char* kOrder = "millrace.share.order";
@@ -87,7 +87,7 @@ protected:
     }
 };
 
-TEST_P(KafkaRosters, AMemberFollowsItsTopicsAlsoThroughACrash) {
+TEST_P(KafkaGroupHeartbeats, AMemberFollowsItsTopicsAlsoThroughACrash) {
     start();
     Client& client = connect();
     EXPECT_EQ(join(client, "g", {}, "(").error_code, Code::kInvalidRegularExpression);
@@ -107,7 +107,7 @@ TEST_P(KafkaRosters, AMemberFollowsItsTopicsAlsoThroughACrash) {
     EXPECT_EQ(remove(again, "g"), Code::kNonEmptyGroup);
 }
 
-TEST_P(KafkaRosters, AShareGroupStartsWhereItFirstMetEachTopic) {
+TEST_P(KafkaGroupHeartbeats, AShareGroupStartsWhereItFirstMetEachTopic) {
     start();
     Client& client = connect();
     create(client, "t");
@@ -140,7 +140,7 @@ TEST_P(KafkaRosters, AShareGroupStartsWhereItFirstMetEachTopic) {
     EXPECT_EQ(starts(last, "g"), "3+0 1+0 ");
 }
 
-TEST_P(KafkaRosters, SettingsAreCheckedAndMayPrecedeTheGroup) {
+TEST_P(KafkaGroupHeartbeats, SettingsAreCheckedAndMayPrecedeTheGroup) {
     start();
     Client& client = connect();
     EXPECT_EQ(set(client, "g", kOrder, "key"), Code::kNone);
@@ -167,7 +167,7 @@ TEST_P(KafkaRosters, SettingsAreCheckedAndMayPrecedeTheGroup) {
     EXPECT_EQ(get(again, "g", kTarget).configs.at(0).config_source, ConfigSource::kDefault);
 }
 
-TEST_P(KafkaRosters, AnOlderFeatureLevelStoresNothingNew) {
+TEST_P(KafkaGroupHeartbeats, AnOlderFeatureLevelStoresNothingNew) {
     store_options_.level = [] { return kFourthLevel; };
     start();
     Client& client = connect();
@@ -177,14 +177,14 @@ TEST_P(KafkaRosters, AnOlderFeatureLevelStoresNothingNew) {
     EXPECT_TRUE(call<ListGroupsResponse>(client, ListGroupsRequest{}).groups.empty());
 }
 
-TEST_P(KafkaRosters, ANodeThatDoesNotKnowTheLevelYetLetsMembersRetry) {
+TEST_P(KafkaGroupHeartbeats, ANodeThatDoesNotKnowTheLevelYetLetsMembersRetry) {
     store_options_.level = [] { return kOldestLevel; };
     start();
     EXPECT_EQ(join(connect(), "g", {"t"}).error_code, Code::kCoordinatorLoadInProgress);
     EXPECT_EQ(share(connect(), "g", {"t"}, 1).error_code, Code::kCoordinatorLoadInProgress);
 }
 
-TEST_P(KafkaRosters, EachCallNeedsPermissionOnTheGroupAndItsTopics) {
+TEST_P(KafkaGroupHeartbeats, EachCallNeedsPermissionOnTheGroupAndItsTopics) {
     const std::string root_rules = "root:prn::*,READ_UPDATE";
     const std::string rules = "ann:prn::/scope:kafka/reader-group:g*,READ;prn::/scope:kafka/stream:t,READ";
     set_users({root_rules, "team:prn::/scope:kafka/reader-group:g*,READ_UPDATE;prn::/scope:kafka/stream:dead,APPEND",
@@ -196,7 +196,7 @@ TEST_P(KafkaRosters, EachCallNeedsPermissionOnTheGroupAndItsTopics) {
         create(root, topic, 1, {{"errors.deadletterqueue.group.enable", "true"}});
     ASSERT_EQ(share(root, "g-secret", {"secret"}).error_code, Code::kNone);
     for (const std::string id : {"other", "g-secret"}) {
-        const RosterQuestion question{{id}};
+        const GroupDescribeRequest question{{id}};
         const std::vector codes{
             join(ann, id, {"t"}).error_code,
             share(ann, id, {"t"}).error_code,
@@ -232,7 +232,7 @@ TEST_P(KafkaRosters, EachCallNeedsPermissionOnTheGroupAndItsTopics) {
     EXPECT_EQ(follow(connect_as("ann"), last, 15), 1u);
 }
 
-INSTANTIATE_TEST_SUITE_P(Loops, KafkaRosters, ::testing::Values(3));
+INSTANTIATE_TEST_SUITE_P(Loops, KafkaGroupHeartbeats, ::testing::Values(3));
 
 }  // namespace
 }  // namespace millrace::kafka::testing

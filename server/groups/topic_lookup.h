@@ -9,6 +9,6 @@ namespace millrace::kafka::group_service {
 
 // Fills in the answer, with only the topics that the caller may read. Errors: kInvalidArgument for a bad pattern; all
 // others are transient.
-Task<Result<void>> answer_survey(Shared& shared, GroupAdmin& admin, const Caller& caller, groups::Survey& survey);
+Task<Result<void>> look_up_topics(Shared& shared, GroupAdmin& admin, const Caller& caller, groups::StepInputs& inputs);
 
 }  // namespace millrace::kafka::group_service

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/groups/errands.h"
+#include "server/groups/marker_sender.h"
 
 #include <algorithm>
 #include <array>
@@ -18,22 +18,22 @@
 namespace millrace::kafka::group_service {
 namespace {
 
-using groups::Act;
-using groups::Errand;
+using groups::MarkerType;
+using groups::TransactionMarker;
 
 constexpr std::chrono::seconds kPartWaitLimit{2};
 // After this time the coordinator looks for the part's new node.
 constexpr std::chrono::seconds kPeerWaitLimit{5};
 constexpr std::chrono::seconds kClusterMapLife{1};
 // The data port takes only small frames before it has seen a token.
-constexpr std::size_t kErrandWeightMax = 12 * 1024;
-constexpr std::size_t kErrandJobsMax = 64;
+constexpr std::size_t kMarkerWeightMax = 12 * 1024;
+constexpr std::size_t kMarkerJobsMax = 64;
 
-constexpr std::array kVerdictNames{"committed", "aborted", "fenced", "timed_out", "aborted_by_operator", "recovered"};
+constexpr std::array kDecisionNames{"committed", "aborted", "fenced", "timed_out", "aborted_by_operator", "recovered"};
 
-telemetry::Counter& verdicts(std::size_t verdict) {
+telemetry::Counter& decisions(std::size_t decision) {
     return telemetry::counter("millrace_kafka_transactions_total", "Kafka's transactions that this node has decided",
-                              {{"outcome", kVerdictNames.at(verdict)}});
+                              {{"outcome", kDecisionNames.at(decision)}});
 }
 
 telemetry::Counter& torn_commits() {
@@ -41,14 +41,14 @@ telemetry::Counter& torn_commits() {
                               "Commits that reached a partition after a recovery had aborted their records");
 }
 
-ContainerId container_of_part(const Errand& errand, std::size_t place, std::uint32_t containers) {
-    const groups::Part& part = errand.parts[place];
-    return part.is_group() ? groups::container_of_group({errand.scope, part.name}, containers)
+ContainerId container_of_part(const TransactionMarker& marker, std::size_t place, std::uint32_t containers) {
+    const groups::Part& part = marker.parts[place];
+    return part.is_group() ? groups::container_of_group({marker.scope, part.name}, containers)
                            : container_of(part.name, containers);
 }
 
-RequestKind kind_of_errand(const Errand& errand) {
-    return errand.act == Act::kBegin ? RequestKind::kAdds : RequestKind::kFrees;
+RequestKind kind_of_marker(const TransactionMarker& marker) {
+    return marker.type == MarkerType::kBegin ? RequestKind::kAdds : RequestKind::kFrees;
 }
 
 Code code_of_step(const container::TransactionOutcome& outcome) {
@@ -69,7 +69,7 @@ Code code_of_step(const container::TransactionOutcome& outcome) {
 }
 
 // The partitions of one container share a sync.
-Task<void> step_partitions(Visit& visit, const Errand& errand, std::span<const std::size_t> places,
+Task<void> step_partitions(Subrequest& subrequest, const TransactionMarker& marker, std::span<const std::size_t> places,
                            std::vector<Code>& codes) {
     struct Admitted {
         std::size_t place;
@@ -77,68 +77,68 @@ Task<void> step_partitions(Visit& visit, const Errand& errand, std::span<const s
         container::TransactionOutcome outcome;
     };
     std::vector<Admitted> admitted;
-    const container::TransactionName name{errand.producer.id, errand.producer.epoch, errand.number};
-    const Deadline deadline = Deadline::after(visit.clock(), kPartWaitLimit);
+    const container::TransactionName name{marker.producer.id, marker.producer.epoch, marker.number};
+    const Deadline deadline = Deadline::after(subrequest.clock(), kPartWaitLimit);
     for (const std::size_t place : places) {
-        const ContainerId id = container_of_part(errand, place, visit.loop().shard.containers().size());
-        visit.when_ready(kind_of_errand(errand), id, 0, [&, place](const ContainerHandle& container) {
+        const ContainerId id = container_of_part(marker, place, subrequest.loop().shard.containers().size());
+        subrequest.when_ready(kind_of_marker(marker), id, 0, [&, place](const ContainerHandle& container) {
             if (!container) return;
-            const std::string& partition = errand.parts[place].name;
+            const std::string& partition = marker.parts[place].name;
             admitted.push_back(
                 {place, container,
-                 errand.act == Act::kBegin
+                 marker.type == MarkerType::kBegin
                      ? container->topics().begin_transaction(partition, name,
-                                                             static_cast<std::int32_t>(errand.timeout.count()))
-                     : container->topics().end_transaction(partition, name, errand.act == Act::kCommit)});
+                                                             static_cast<std::int32_t>(marker.timeout.count()))
+                     : container->topics().end_transaction(partition, name, marker.type == MarkerType::kCommit)});
         });
     }
-    co_await visit.finish_held(deadline);
-    const Deadline settled_by = Deadline::after(visit.clock(), kPartWaitLimit);
+    co_await subrequest.finish_held(deadline);
+    const Deadline settled_by = Deadline::after(subrequest.clock(), kPartWaitLimit);
     for (const Admitted& one : admitted) {
-        if (co_await visit.settle(one.container, one.outcome.depends_on, settled_by)) continue;
+        if (co_await subrequest.settle(one.container, one.outcome.depends_on, settled_by)) continue;
         codes[one.place] = code_of_step(one.outcome);
-        if (errand.act == Act::kCommit && one.outcome.status == container::Status::kNoSuchSegment)
+        if (marker.type == MarkerType::kCommit && one.outcome.status == container::Status::kNoSuchSegment)
             MR_LOG_WARN("a Kafka transaction commits without a deleted topic",
-                        {"partition", errand.parts[one.place].name});
-        if (errand.act != Act::kCommit || one.outcome.check != container::TransactionCheck::kAborted) continue;
+                        {"partition", marker.parts[one.place].name});
+        if (marker.type != MarkerType::kCommit || one.outcome.check != container::TransactionCheck::kAborted) continue;
         torn_commits().add();
-        if (const auto dropped = visit.loop().refusals.line(visit.clock().now())) {
+        if (const auto dropped = subrequest.loop().refusals.line(subrequest.clock().now())) {
             MR_LOG_WARN("a Kafka transaction commits without its records in a partition that was recovered",
-                        {"partition", errand.parts[one.place].name}, {"producer", errand.producer.id},
+                        {"partition", marker.parts[one.place].name}, {"producer", marker.producer.id},
                         {"lines_dropped", *dropped});
         }
     }
 }
 
-Task<Code> step_group(Visit& visit, const Errand& errand, std::size_t place) {
-    const groups::GroupKey key{errand.scope, errand.parts[place].name};
+Task<Code> step_group(Subrequest& subrequest, const TransactionMarker& marker, std::size_t place) {
+    const groups::GroupKey key{marker.scope, marker.parts[place].name};
     if (key.id.size() > groups::kGroupIdBytesMax) co_return Code::kPolicyViolation;
     Code code = Code::kNone;
     const auto ask = [&](groups::Coordinator& one) {
         return one.run(key, true, [&](groups::Group& group, const groups::Context& context) {
-            code = group.perform(errand, context);
+            code = group.perform(marker, context);
         });
     };
-    const ContainerId id = container_of_part(errand, place, visit.loop().shard.containers().size());
-    const Failure failure = co_await ask_coordinator(visit, id, kind_of_errand(errand), 0, ask);
+    const ContainerId id = container_of_part(marker, place, subrequest.loop().shard.containers().size());
+    const Failure failure = co_await ask_coordinator(subrequest, id, kind_of_marker(marker), 0, ask);
     co_return failure ? failure.code : code;
 }
 
 }  // namespace
 
-Task<std::vector<Code>> perform_errand(Shared& shared, const Errand& errand) {
+Task<std::vector<Code>> write_marker(Shared& shared, const TransactionMarker& marker) {
     struct Job {
         Loop* loop;
         bool is_group;  // a group's step waits by itself
         std::vector<std::size_t> places{};
     };
-    std::vector<Code> codes(errand.parts.size(), Code::kNotLeaderOrFollower);
+    std::vector<Code> codes(marker.parts.size(), Code::kNotLeaderOrFollower);
     std::vector<Job> jobs;
     const Loop& any = *shared.loops.front();
     if (!allows(any.shard.commons().options.level(), feature::kTopics)) co_return codes;
-    for (std::size_t place = 0; place < errand.parts.size(); ++place) {
-        Loop* const home = &any.home_of(container_of_part(errand, place, any.shard.containers().size()));
-        const bool is_group = errand.parts[place].is_group();
+    for (std::size_t place = 0; place < marker.parts.size(); ++place) {
+        Loop* const home = &any.home_of(container_of_part(marker, place, any.shard.containers().size()));
+        const bool is_group = marker.parts[place].is_group();
         auto job = std::ranges::find_if(jobs, [&](const Job& one) { return one.loop == home && !one.is_group; });
         if (is_group || job == jobs.end()) job = jobs.insert(jobs.end(), {home, is_group});
         job->places.push_back(place);
@@ -146,58 +146,59 @@ Task<std::vector<Code>> perform_errand(Shared& shared, const Errand& errand) {
     const auto run = [&](std::size_t index) -> Task<Result<void>> {
         const Job& job = jobs[index];
         co_return co_await on(job.loop->runtime.executor, [&]() -> Task<Result<void>> {
-            Visit visit{*job.loop};
+            Subrequest subrequest{*job.loop};
             if (job.is_group)
-                codes[job.places.front()] = co_await step_group(visit, errand, job.places.front());
+                codes[job.places.front()] = co_await step_group(subrequest, marker, job.places.front());
             else
-                co_await step_partitions(visit, errand, job.places, codes);
-            co_await visit.close();
+                co_await step_partitions(subrequest, marker, job.places, codes);
+            co_await subrequest.close();
             co_return ok();
         });
     };
-    (void)co_await for_each_at_once(co_await this_executor(), jobs.size(), run, kErrandJobsMax);
+    (void)co_await for_each_at_once(co_await this_executor(), jobs.size(), run, kMarkerJobsMax);
     co_return codes;
 }
 
-Task<Result<Bytes>> serve_errand(Shared& shared, Bytes bytes) {
-    MR_CO_TRY(const Errand errand, groups::decode_errand(bytes));
-    MR_CO_TRY_VOID(check_user_name("scope", errand.scope));
+Task<Result<Bytes>> serve_marker(Shared& shared, Bytes bytes) {
+    MR_CO_TRY(const TransactionMarker marker, groups::decode_marker(bytes));
+    MR_CO_TRY_VOID(check_user_name("scope", marker.scope));
     ByteBuffer answer;
-    for (const Code code : co_await perform_errand(shared, errand))
+    for (const Code code : co_await write_marker(shared, marker))
         BigEndianWriter{answer}.u16(static_cast<std::uint16_t>(code));
     co_return Bytes{std::move(answer)};
 }
 
-void Errands::describe_metrics() {
-    for (std::size_t verdict = 0; verdict < kVerdictNames.size(); ++verdict) (void)verdicts(verdict);
+void MarkerSender::describe_metrics() {
+    for (std::size_t decision = 0; decision < kDecisionNames.size(); ++decision) (void)decisions(decision);
     (void)torn_commits();
 }
 
-void Errands::note(const groups::GroupKey& key, groups::Verdict verdict) {
-    static telemetry::Counter& commits = verdicts(static_cast<std::size_t>(groups::Verdict::kCommitted));
-    (verdict == groups::Verdict::kCommitted ? commits : verdicts(static_cast<std::size_t>(verdict))).add();
-    if (verdict != groups::Verdict::kTimedOut) return;
+void MarkerSender::note(const groups::GroupKey& key, groups::Decision decision) {
+    static telemetry::Counter& commits = decisions(static_cast<std::size_t>(groups::Decision::kCommitted));
+    (decision == groups::Decision::kCommitted ? commits : decisions(static_cast<std::size_t>(decision))).add();
+    if (decision != groups::Decision::kTimedOut) return;
     if (const auto dropped = warnings_.line(loop_.runtime.clock.now())) {
         MR_LOG_WARN("a Kafka transaction has reached its transaction.timeout.ms, and is aborted",
                     {"id", key.scope + "/" + escaped_group_id(key.id)}, {"lines_dropped", *dropped});
     }
 }
 
-void Errands::deliver(ContainerHandle container, container::Dependency after, Errand errand, Report report) {
+void MarkerSender::deliver(ContainerHandle container, container::Dependency after, TransactionMarker marker,
+                           Report report) {
     gate_.spawn(loop_.runtime.executor,
-                [this, container = std::move(container), after, errand = std::move(errand),
+                [this, container = std::move(container), after, marker = std::move(marker),
                  report = std::move(report)]() mutable -> Task<void> {
-                    Visit visit{loop_};
-                    const Failure unsettled = co_await visit.settle(
+                    Subrequest subrequest{loop_};
+                    const Failure unsettled = co_await subrequest.settle(
                         std::move(container), after, Deadline::after(loop_.runtime.clock, kPeerWaitLimit));
-                    co_await visit.close();
-                    std::vector<Code> codes(errand.parts.size(), Code::kRequestTimedOut);
-                    if (!unsettled) codes = co_await send(errand);
-                    report(errand, std::move(codes));
+                    co_await subrequest.close();
+                    std::vector<Code> codes(marker.parts.size(), Code::kRequestTimedOut);
+                    if (!unsettled) codes = co_await send(marker);
+                    report(marker, std::move(codes));
                 });
 }
 
-Task<std::vector<Code>> Errands::send(const Errand& errand) {
+Task<std::vector<Code>> MarkerSender::send(const TransactionMarker& marker) {
     struct Share {
         std::int32_t node;
         std::vector<std::size_t> places{};
@@ -209,24 +210,24 @@ Task<std::vector<Code>> Errands::send(const Errand& errand) {
     }
     std::vector<Share> shares;
     std::map<std::int32_t, std::size_t> newest;  // each node's share
-    for (std::size_t place = 0; place < errand.parts.size(); ++place) {
+    for (std::size_t place = 0; place < marker.parts.size(); ++place) {
         const ClusterMap::Node* const server =
-            cluster_.server_of(container_of_part(errand, place, loop_.shard.containers().size()).number());
+            cluster_.server_of(container_of_part(marker, place, loop_.shard.containers().size()).number());
         // This node refuses a container that it does not serve.
         const std::int32_t node = server != nullptr ? server->id : cluster_.self;
         auto [slot, is_new] = newest.try_emplace(node, 0);
-        if (is_new || (node != cluster_.self && shares[slot->second].weight >= kErrandWeightMax)) {
+        if (is_new || (node != cluster_.self && shares[slot->second].weight >= kMarkerWeightMax)) {
             slot->second = shares.size();
             shares.push_back({node});
         }
         shares[slot->second].places.push_back(place);
-        shares[slot->second].weight += weight_of(errand.parts[place]);
+        shares[slot->second].weight += weight_of(marker.parts[place]);
     }
-    std::vector<Code> codes(errand.parts.size());
+    std::vector<Code> codes(marker.parts.size());
     const auto send_share = [&](std::size_t index) -> Task<Result<void>> {
         const Share& share = shares[index];
-        Errand own{errand.act, errand.producer, errand.number, errand.timeout, errand.scope};
-        for (const std::size_t place : share.places) own.parts.push_back(errand.parts[place]);
+        TransactionMarker own{marker.type, marker.producer, marker.number, marker.timeout, marker.scope};
+        for (const std::size_t place : share.places) own.parts.push_back(marker.parts[place]);
         const std::vector<Code> answers = co_await send_to(share.node, std::move(own));
         for (std::size_t at = 0; at < answers.size(); ++at) {
             codes[share.places[at]] = answers[at];
@@ -236,17 +237,17 @@ Task<std::vector<Code>> Errands::send(const Errand& errand) {
     };
     (void)co_await (shares.size() == 1
                         ? send_share(0)
-                        : for_each_at_once(loop_.runtime.executor, shares.size(), send_share, kErrandJobsMax));
+                        : for_each_at_once(loop_.runtime.executor, shares.size(), send_share, kMarkerJobsMax));
     co_return codes;
 }
 
-Task<std::vector<Code>> Errands::send_to(std::int32_t node, Errand errand) {
-    if (node == cluster_.self) co_return co_await perform_errand(loop_.shared, errand);
+Task<std::vector<Code>> MarkerSender::send_to(std::int32_t node, TransactionMarker marker) {
+    if (node == cluster_.self) co_return co_await write_marker(loop_.shared, marker);
     // Only the main loop's network has the node's certificate.
-    co_return co_await on(main_.loop_.runtime.executor, [&] { return main_.call_peer(node, errand); });
+    co_return co_await on(main_.loop_.runtime.executor, [&] { return main_.call_peer(node, marker); });
 }
 
-std::shared_ptr<Errands::Link> Errands::link_to(std::int32_t node) {
+std::shared_ptr<MarkerSender::Link> MarkerSender::link_to(std::int32_t node) {
     if (gate_.closed()) return nullptr;
     if (const auto known = peers_.find(node); known != peers_.end() && !known->second.has_failed)
         return known->second.link;
@@ -269,12 +270,12 @@ std::shared_ptr<Errands::Link> Errands::link_to(std::int32_t node) {
     return peer.link;
 }
 
-Task<std::vector<Code>> Errands::call_peer(std::int32_t node, const Errand& errand) {
-    std::vector<Code> codes(errand.parts.size(), Code::kNotLeaderOrFollower);
+Task<std::vector<Code>> MarkerSender::call_peer(std::int32_t node, const TransactionMarker& marker) {
+    std::vector<Code> codes(marker.parts.size(), Code::kNotLeaderOrFollower);
     const std::shared_ptr<Link> link = link_to(node);
     if (!link) co_return codes;
     const auto write = [&](wire::RequestId id, std::string token, ByteBuffer& frame) {
-        wire::encode(wire::TransactionSteps{id, std::move(token), groups::encode_errand(errand)}, frame);
+        wire::encode(wire::TransactionSteps{id, std::move(token), groups::encode_marker(marker)}, frame);
         return id;
     };
     const Result<wire::Message> reply =
@@ -294,7 +295,7 @@ Task<std::vector<Code>> Errands::call_peer(std::int32_t node, const Errand& erra
     co_return codes;
 }
 
-Task<void> Errands::close() {
+Task<void> MarkerSender::close() {
     gate_.shut();
     for (const auto& [node, peer] : std::exchange(peers_, {})) co_await peer.link->close();
     co_await gate_.close();

@@ -19,9 +19,9 @@ namespace {
 
 using namespace std::chrono_literals;
 
-class RosterWorkload {
+class AssignmentWorkload {
 public:
-    explicit RosterWorkload(std::uint64_t seed) : random_{seed} {
+    explicit AssignmentWorkload(std::uint64_t seed) : random_{seed} {
         (void)group_.configure({{"consumer.session.timeout.ms", "10000"}}, context());
         consumers_[0].claim.instance = "static";
     }
@@ -47,7 +47,7 @@ public:
         require(read == partitions_, "nobody reads a partition");
         for (Consumer& one : consumers_) one.runs = false;
         for (int i = 0; i < 80; ++i) step(false);
-        require(group_.size() == 0 && group_.roster().weight() == 0, "a dead member stays");
+        require(group_.size() == 0 && group_.server_assignment().weight() == 0, "a dead member stays");
         return fault_;
     }
 
@@ -97,24 +97,26 @@ private:
     static void restart(Consumer& one) { one = {{"", one.claim.instance}, one.runs, one.is_new}; }
 
     // Does the port's work.
-    void surveyed(const auto& step) {
-        for (Survey survey{partitions_, false};;) {
-            step(survey);
-            if (survey.has_need() || !survey.has_log)
+    void looked_up(const auto& step) {
+        for (StepInputs inputs{partitions_, false};;) {
+            step(inputs);
+            if (inputs.has_need() || !inputs.has_log)
                 require(group_.take_change().is_empty(), "a step has changed too early");
-            if (!survey.has_need()) return;
-            if (std::exchange(survey.need, Survey::Need::kNothing) == Survey::Need::kLog) {
-                survey.has_log = true;
+            if (!inputs.has_need()) return;
+            if (std::exchange(inputs.need, StepInputs::Need::kNothing) == StepInputs::Need::kLog) {
+                inputs.has_log = true;
                 continue;
             }
-            survey.lookup = survey.is_repeated && random_.one_in(2) ? Survey::Lookup::kFailed : Survey::Lookup::kDone;
-            if (survey.lookup == Survey::Lookup::kDone)
-                survey.topics = survey.classic_topics = {{1, {"t", static_cast<std::int32_t>(partitions_)}}};
+            inputs.lookup =
+                inputs.is_repeated && random_.one_in(2) ? StepInputs::Lookup::kFailed : StepInputs::Lookup::kDone;
+            if (inputs.lookup == StepInputs::Lookup::kDone)
+                inputs.topics = inputs.classic_topics = {{1, {"t", static_cast<std::int32_t>(partitions_)}}};
         }
     }
     BeatReply send(const Beat& beat) {
         BeatReply reply;
-        surveyed([&](Survey& survey) { reply = group_.heartbeat(GroupType::kConsumer, beat, {}, survey, context()); });
+        looked_up(
+            [&](StepInputs& inputs) { reply = group_.heartbeat(GroupType::kConsumer, beat, {}, inputs, context()); });
         return reply;
     }
 
@@ -158,7 +160,7 @@ private:
             if (one.told) return;
             if (!one.led.empty() && one.divided.count() < partitions_) return react(one, Code::kRebalanceInProgress);
             Code code = Code::kNone;
-            surveyed([&](Survey& survey) { code = group_.heartbeat(one.claim, survey, context()); });
+            looked_up([&](StepInputs& inputs) { code = group_.heartbeat(one.claim, inputs, context()); });
             return react(one, code);
         }
         one.ticket = ++tickets_;
@@ -173,7 +175,7 @@ private:
                                        one.claim.instance,
                                        "consumer",
                                        {{"model", encode_consumer_data(subscription, 1)}}};
-        surveyed([&](Survey& survey) { group_.join(request, {one.ticket, 9}, survey, context()); });
+        looked_up([&](StepInputs& inputs) { group_.join(request, {one.ticket, 9}, inputs, context()); });
     }
 
     void sync(Consumer& one) {
@@ -218,7 +220,7 @@ private:
         if (one.sends_all) return;
         one.claim.generation = reply.member_epoch;
         if (reply.assignment) one.told = to_held(reply.assignment->topic_partitions);
-        for (const auto& member : group_.roster().describe().members) {
+        for (const auto& member : group_.server_assignment().describe().members) {
             if (member.member_id == one.claim.member)
                 require(to_held(member.assignment.topic_partitions) == one.told.value_or(one.owned),
                         "a member does not know its partitions");
@@ -228,7 +230,7 @@ private:
     void check_commits(Consumer& one) {
         const auto commits = [this](const Commit& commit) {
             const PartitionKey partition{1, static_cast<std::int32_t>(commit.index)};
-            return group_.roster().allow_commit(commit.claim, {&partition, 1});
+            return group_.server_assignment().allow_commit(commit.claim, {&partition, 1});
         };
         if (one.delayed && one.delayed->tenure != tenures_[one.delayed->index].second)
             require(commits(*std::exchange(one.delayed, std::nullopt)) != Code::kNone, "a former owner can commit");
@@ -303,7 +305,8 @@ private:
         store(group_.whole());
         now_ += Time{random_.between(0, 30'000)};
         group_.resume(context());
-        require(group_.roster().weight() == before.roster().weight() && log_.size() <= group_.weight(),
+        require(group_.server_assignment().weight() == before.server_assignment().weight() &&
+                    log_.size() <= group_.weight(),
                 "the weight is wrong");
         for (Consumer& one : consumers_) one.ticket = 0;
     }
@@ -324,18 +327,19 @@ private:
     std::string fault_;
 };
 
-class KafkaRosterSim : public sim::SeededTest {};
+class KafkaAssignmentSim : public sim::SeededTest {};
 
-TEST_P(KafkaRosterSim, KeepsItsRules) { EXPECT_EQ(RosterWorkload{seed()}.run(), ""); }
-INSTANTIATE_TEST_SUITE_P(Seeds, KafkaRosterSim, sim::seeds(), sim::seed_name);
+TEST_P(KafkaAssignmentSim, KeepsItsRules) { EXPECT_EQ(AssignmentWorkload{seed()}.run(), ""); }
+INSTANTIATE_TEST_SUITE_P(Seeds, KafkaAssignmentSim, sim::seeds(), sim::seed_name);
 
-TEST(KafkaRosterMutants, TheWorkloadNoticesEachPlantedMistake) {
-    for (const char* name : {"rosters.any_old_epoch_commits", "rosters.assignment_sent_once",
-                             "rosters.conversion_frees_revoked", "rosters.failover_frees_revoked",
-                             "rosters.lost_reply_fences", "rosters.progress_not_stored", "rosters.silence_releases"}) {
+TEST(KafkaAssignmentMutants, TheWorkloadNoticesEachPlantedMistake) {
+    for (const char* name :
+         {"assignment.any_old_epoch_commits", "assignment.assignment_sent_once", "assignment.conversion_frees_revoked",
+          "assignment.failover_frees_revoked", "assignment.lost_reply_fences", "assignment.progress_not_stored",
+          "assignment.silence_releases"}) {
         const sim::ScopedMutant mutant{name};
         std::uint64_t seed = 1;
-        while (seed <= 100 && RosterWorkload{seed}.run().empty()) ++seed;
+        while (seed <= 100 && AssignmentWorkload{seed}.run().empty()) ++seed;
         EXPECT_LE(seed, 100u) << name;
     }
 }

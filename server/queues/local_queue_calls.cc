@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/queues/local_work.h"
+#include "server/queues/local_queue_calls.h"
 
 #include <algorithm>
 #include <utility>
@@ -72,13 +72,13 @@ std::optional<Receipt> Receipt::parse(std::string_view text) {
     return is_legal ? std::optional{std::move(receipt)} : std::nullopt;
 }
 
-Task<void> LocalWork::close() {
+Task<void> LocalQueueCalls::close() {
     gate_.shut();
     closing_.notify_all();
     co_await gate_.close();
 }
 
-Task<records::QueueReply> LocalWork::answer(Request request) {
+Task<records::QueueReply> LocalQueueCalls::answer(Request request) {
     Reply reply;
     if (request.action() == Request::WAIT) {
         co_await wait(request, reply);
@@ -94,7 +94,7 @@ Task<records::QueueReply> LocalWork::answer(Request request) {
     co_return reply;
 }
 
-Task<std::vector<LocalWork::LoopQueues>> LocalWork::queues_of(const Request& request, Reply& reply) {
+Task<std::vector<LocalQueueCalls::LoopQueues>> LocalQueueCalls::queues_of(const Request& request, Reply& reply) {
     const ClusterMap cluster = shared_.options.cluster();
     std::vector<QueueName> names;
     for (const std::string& name : request.topics()) {
@@ -117,17 +117,18 @@ Task<std::vector<LocalWork::LoopQueues>> LocalWork::queues_of(const Request& req
     co_return all;
 }
 
-Task<void> LocalWork::wait(const Request& request, Reply& reply) {
+Task<void> LocalQueueCalls::wait(const Request& request, Reply& reply) {
     std::vector<LoopQueues> all = co_await queues_of(request, reply);
     bool has_ended = false;
     const auto wait_on = [&](std::size_t index) -> Task<Result<void>> {
         LoopQueues& own = all[index];
         std::vector<Readiness> found;
-        (void)co_await local_.on_loop(*own.loop, [&](Visit& visit) -> Task<Failure> {
-            own.waiting = &visit;
+        (void)co_await local_.on_loop(*own.loop, [&](Subrequest& subrequest) -> Task<Failure> {
+            own.waiting = &subrequest;
             // A cancelled wait still counts its records, or a queue that always fails would hide them.
-            if (own.is_cancelled) visit.cancel();
-            found = co_await wait_for_queues(commons_, visit, own.names, visit.clock().now() + proto::kQueueWaitMax);
+            if (own.is_cancelled) subrequest.cancel();
+            found = co_await wait_for_queues(service_, subrequest, own.names,
+                                             subrequest.clock().now() + proto::kQueueWaitMax);
             own.waiting = nullptr;
             co_return Failure{};
         });
@@ -135,7 +136,7 @@ Task<void> LocalWork::wait(const Request& request, Reply& reply) {
         if (std::exchange(has_ended, true)) co_return ok();
         for (LoopQueues& other : all) {
             if (&other == &own) continue;
-            (void)co_await local_.on_loop(*other.loop, [&](Visit&) -> Task<Failure> {
+            (void)co_await local_.on_loop(*other.loop, [&](Subrequest&) -> Task<Failure> {
                 other.is_cancelled = true;
                 if (other.waiting != nullptr) other.waiting->cancel();
                 co_return Failure{};
@@ -146,16 +147,16 @@ Task<void> LocalWork::wait(const Request& request, Reply& reply) {
     (void)co_await for_each_at_once(shared_.main.executor, all.size(), wait_on, all.size());
 }
 
-Task<void> LocalWork::take(const Request& request, Reply& reply) {
+Task<void> LocalQueueCalls::take(const Request& request, Reply& reply) {
     const Holder holder = shared_.main.random.between(1, UINT64_MAX);
     const Deadline deadline = Deadline::after(shared_.main.clock, kWorkSearchLimit);
     Taken taken;
     for (const LoopQueues& own : co_await queues_of(request, reply)) {
         if (!reply.records().empty()) break;
-        (void)co_await local_.on_loop(*own.loop, [&](Visit& visit) -> Task<Failure> {
+        (void)co_await local_.on_loop(*own.loop, [&](Subrequest& subrequest) -> Task<Failure> {
             for (const QueueName& name : own.names) {
-                if (!reply.records().empty() || deadline.passed(visit.clock())) break;
-                taken = co_await take_from_queue(commons_, visit, name, holder, request.limit(), kWorkBytesMax);
+                if (!reply.records().empty() || deadline.passed(subrequest.clock())) break;
+                taken = co_await take_from_queue(service_, subrequest, name, holder, request.limit(), kWorkBytesMax);
                 if (taken.failure)
                     reply.set_trouble(work_trouble(name, taken.failure));
                 else
@@ -175,7 +176,7 @@ Task<void> LocalWork::take(const Request& request, Reply& reply) {
     });
 }
 
-Task<void> LocalWork::settle(const Request& request, Reply& reply) {
+Task<void> LocalQueueCalls::settle(const Request& request, Reply& reply) {
     struct Part {
         Receipt first;
         std::vector<int> items{};
@@ -198,7 +199,7 @@ Task<void> LocalWork::settle(const Request& request, Reply& reply) {
         const QueueName name{request.scope(), request.group(), *topic, part.first.index};
         const Failure failure = co_await local_.on_loop(
             shared_.loops.front()->home_of((*topic)->partitions[index].container),
-            [&](Visit& visit) { return settle_in_queue(commons_, visit, name, part.settlements); });
+            [&](Subrequest& subrequest) { return settle_in_queue(service_, subrequest, name, part.settlements); });
         if (failure && failure.code != Code::kGroupIdNotFound) co_return ok();
         for (std::size_t i = 0; i < part.items.size(); ++i)
             reply.set_outcomes(part.items[i], !failure && part.settlements[i].was_held ? Reply::DONE : Reply::LOST);

@@ -28,10 +28,10 @@ struct Receipt {
     Holder holder = 0;
 };
 
-class LocalWork {
+class LocalQueueCalls {
 public:
-    LocalWork(Shared& shared, LocalGroups& local, QueueCommons& commons)
-        : shared_{shared}, local_{local}, commons_{commons} {}
+    LocalQueueCalls(Shared& shared, LocalGroups& local, QueueService& service)
+        : shared_{shared}, local_{local}, service_{service} {}
     Task<void> close();
 
     // REQUIRES: the request's limits and receipts are checked.
@@ -44,7 +44,7 @@ private:
         Loop* loop = nullptr;
         std::vector<QueueName> names{};
         // Only that loop uses these two.
-        Visit* waiting = nullptr;
+        Subrequest* waiting = nullptr;
         bool is_cancelled = false;
     };
     // A record that does not fit into one reply.
@@ -61,7 +61,7 @@ private:
 
     Shared& shared_;
     LocalGroups& local_;
-    QueueCommons& commons_;
+    QueueService& service_;
     std::map<std::string, Large> large_;  // by scope and receipt
     Signal closing_;
     Gate gate_;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/queues/queue_commons.h"
+#include "server/queues/queue_service.h"
 
 #include <algorithm>
 #include <utility>
@@ -31,18 +31,18 @@ Result<bool> stage_letter(client::WriterCore& writer, DeadLetter& letter, const 
 
 }  // namespace
 
-QueueCommons::QueueCommons(Shared& shared, LocalGroups& local, GroupAdmin& admin)
+QueueService::QueueService(Shared& shared, LocalGroups& local, GroupAdmin& admin)
     : shared_{shared}, local_{local}, admin_{admin} {
     local.set_queues(*this);
 }
-QueueCommons::~QueueCommons() = default;
+QueueService::~QueueService() = default;
 
-std::size_t QueueCommons::window_bytes_max() const {
+std::size_t QueueService::window_bytes_max() const {
     const std::size_t part = shared_.options.memory_bytes / 3;
     return part - std::min(shared_.group_budget.used(), part - part / 32);
 }
 
-Task<QueueCommons::Terms> QueueCommons::ask_terms(std::string scope, std::string group) {
+Task<QueueService::Terms> QueueService::ask_terms(std::string scope, std::string group) {
     co_return co_await on(shared_.main.executor, [&]() -> Task<Terms> {
         Question& question = questions_[{scope, group}];
         ++question.callers;
@@ -60,11 +60,11 @@ Task<QueueCommons::Terms> QueueCommons::ask_terms(std::string scope, std::string
     });
 }
 
-Task<Result<void>> QueueCommons::write(std::string scope, std::string topic, std::vector<DeadLetter> letters) {
+Task<Result<void>> QueueService::write(std::string scope, std::string topic, std::vector<DeadLetter> letters) {
     co_return co_await on(shared_.main.executor, [&] { return write_here(scope, topic, letters); });
 }
 
-Task<Result<void>> QueueCommons::write_here(const std::string& scope, const std::string& name,
+Task<Result<void>> QueueService::write_here(const std::string& scope, const std::string& name,
                                             std::vector<DeadLetter>& letters) {
     if (is_shut_) co_return stopping_queues();
     MR_CO_TRY(const TopicHandle topic, co_await shared_.topics.find(scope, name));
@@ -107,14 +107,14 @@ Task<Result<void>> QueueCommons::write_here(const std::string& scope, const std:
     co_return error;
 }
 
-Task<void> QueueCommons::shut() {
+Task<void> QueueService::shut() {
     (void)co_await on(shared_.main.executor, [this]() -> Task<bool> {
         written_.notify_all();
         co_return is_shut_ = true;
     });
 }
 
-Task<void> QueueCommons::drop_writers() {
+Task<void> QueueService::drop_writers() {
     std::vector<std::shared_ptr<client::WriterCore>> unused;
     std::erase_if(writers_, [&](const auto& one) {
         if (one.second.used_at + kLetterWriterLife > shared_.main.clock.now()) return false;
@@ -124,7 +124,7 @@ Task<void> QueueCommons::drop_writers() {
     for (const auto& writer : unused) co_await writer->stop();
 }
 
-Task<void> QueueCommons::close() {
+Task<void> QueueService::close() {
     for (const auto& [id, writer] : writers_) co_await writer.core->stop();
     writers_.clear();
     if (client_) co_await client_->core().close();

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The part of one request that runs on the loop of its containers. Exchange::visit() makes one.
+// The part of one request that runs on the loop of its containers. It has these duties:
+//   - It holds the request back while a container opens, moves or has no room.
+//   - It waits until a client may see an outcome.
+//   - It waits for a wake-up, a time or the request's cancellation.
 // Thread rule: that loop, except for construction and destruction. A container's handle must not be used or released on
 // any other loop.
 #pragma once
@@ -23,9 +26,9 @@ using segmentstore::RequestKind;
 // How long an answer waits for the proof that this process owns the container.
 inline constexpr std::chrono::seconds kProofLimit{10};
 
-class Visit final : segmentstore::ReplyRoom, container::CommitListener {
+class Subrequest final : segmentstore::ReplyRoom, container::CommitListener {
 public:
-    explicit Visit(Loop& loop) : loop_{loop} {}
+    explicit Subrequest(Loop& loop) : loop_{loop} {}
 
     Loop& loop() const { return loop_; }
     Clock& clock() const { return loop_.runtime.clock; }
@@ -75,9 +78,9 @@ private:
     Signal changed_;
 };
 
-// Puts a visit on the list of something that wakes it. unlink() and the destructor end its wait.
+// Puts a subrequest on the list of something that wakes it. unlink() and the destructor end its wait.
 struct Waiter : boost::intrusive::list_base_hook<boost::intrusive::link_mode<boost::intrusive::auto_unlink>> {
-    Visit* visit = nullptr;
+    Subrequest* subrequest = nullptr;
     std::uint64_t tails = 0;  // for a Fetch: the bits of the partitions that wake it
 };
 using Waiters = boost::intrusive::list<Waiter, boost::intrusive::constant_time_size<false>>;

@@ -15,7 +15,7 @@
 #include <string_view>
 #include <vector>
 
-#include "common/kafka/messages/rosters.h"
+#include "common/kafka/messages/group_heartbeats.h"
 #include "segmentstore/groups/assignors.h"
 #include "segmentstore/groups/group_settings.h"
 #include "segmentstore/groups/membership.h"
@@ -25,9 +25,9 @@ namespace millrace::kafka::groups {
 // Both types of group take this form of a heartbeat.
 using Beat = ConsumerGroupHeartbeatRequest;
 
-// A step cannot wait. If it lacks something, it sets `need`, changes nothing durable, and its result means nothing.
-// The caller supplies the thing, resets `need`, and repeats the step.
-struct Survey {
+// What a step needs from outside its group. A step cannot wait. If it lacks something, it sets `need`, changes nothing
+// durable, and its result means nothing. The caller supplies the thing, resets `need`, and repeats the step.
+struct StepInputs {
     enum class Need : std::uint8_t { kNothing, kTopics, kLog };
     enum class Lookup : std::uint8_t { kNotDone, kDone, kFailed };
 
@@ -43,7 +43,7 @@ struct Survey {
     Need need = Need::kNothing;
 
     // The question that comes with kTopics:
-    Interest interest{};
+    TopicSubscription subscription{};
     bool is_repeated = false;               // the member keeps its topics if the lookup fails
     std::set<std::string> classic_names{};  // of the members of a classic group that must be converted
     std::optional<ShareSettings> share{};   // set for a share group
@@ -51,33 +51,33 @@ struct Survey {
 
     // The answer:
     Lookup lookup = Lookup::kNotDone;
-    RosterTopics topics{};  // those of the interest that the member may read
-    RosterTopics classic_topics{};
+    SubscribedTopics topics{};  // those of the subscription that the member may read
+    SubscribedTopics classic_topics{};
     Starts starts{};  // of a share group's other topics
 };
 
 // Returns Kafka's name, such as "consumer".
 std::string_view to_string(GroupType type);
 
-class Roster {
+class ServerAssignment {
 public:
-    // The roster of a classic group has no members, and takes no requests.
-    Roster() = default;
-    Roster(GroupType type, std::int32_t epoch, const Context& context);
+    // That of a classic group has no members, and takes no requests.
+    ServerAssignment() = default;
+    ServerAssignment(GroupType type, std::int32_t epoch, const Context& context);
     void set_pace(Pace pace) { pace_ = pace; }
 
-    BeatReply heartbeat(const Beat& beat, const Origin& origin, Survey& survey, const Context& context);
+    BeatReply heartbeat(const Beat& beat, const Origin& origin, StepInputs& inputs, const Context& context);
     // Decides whether the sender may commit an offset for these partitions.
     Code allow_commit(const Claim& claim, std::span<const PartitionKey> partitions) const;
 
-    // roster_classic.cc has the calls of classic members, which Membership explains, and the conversions.
-    JoinGroupResponse join(const JoinGroupRequest& request, const Origin& origin, Survey& survey,
+    // server_assignment_classic.cc has the calls of classic members, which Membership explains, and the conversions.
+    JoinGroupResponse join(const JoinGroupRequest& request, const Origin& origin, StepInputs& inputs,
                            const Context& context);
     SyncGroupResponse sync(const SyncGroupRequest& request, Time now);
-    Code heartbeat(const Claim& claim, Survey& survey, const Context& context);
+    Code heartbeat(const Claim& claim, StepInputs& inputs, const Context& context);
     Code leave(const Claim& claim, const Context& context);
     // Takes over the members of a stable group. Returns false if their assignments mean more than partitions.
-    bool inherit(const Membership& classic, const RosterTopics& topics, const Context& context);
+    bool inherit(const Membership& classic, const SubscribedTopics& topics, const Context& context);
     // Returns the members as a classic group that rebalances, if all are classic and have the same epoch.
     std::optional<Membership> to_classic(const Context& context) const;
     std::vector<DescribeGroupsResponse::Member> describe_as_classic() const;
@@ -85,14 +85,14 @@ public:
     Time due() const { return due_; }
     void tick(const Context& context);
 
-    const RosterHead& head() const { return head_; }
-    std::size_t size() const { return seats_.size(); }
+    const AssignmentHead& head() const { return head_; }
+    std::size_t size() const { return entries_.size(); }
     std::size_t weight() const { return weight_; }
     // Kafka's name, such as "Reconciling".
     std::string_view state() const;
     std::string_view assignor() const;
     std::set<std::string> subscriptions() const;
-    DescribedRoster<ConsumerGroupDescribeResponse::Member> describe() const;
+    DescribedGroup<ConsumerGroupDescribeResponse::Member> describe() const;
     // Returns a number that exceeds those of all earlier resets, even of those that a recovery has lost.
     std::int64_t next_reset(const Context& context);
 
@@ -103,8 +103,8 @@ public:
     void resume(const Context& context);
 
 private:
-    struct Seat {
-        RosterMember member;
+    struct MemberEntry {
+        AssignedMember member;
         std::vector<Slice> slices{};  // in a share group
         Time expires{0};
         Time deadline = Time::max();  // for giving up its partitions
@@ -115,39 +115,39 @@ private:
     using Report = std::optional<std::set<PartitionKey>>;
 
     bool is_share() const { return head_.type == GroupType::kShare; }
-    Seat* find(const std::string& id);
-    Seat* holder_of(const std::optional<std::string>& instance);
+    MemberEntry* find(const std::string& id);
+    MemberEntry* holder_of(const std::optional<std::string>& instance);
     Code check(const std::string& id, const std::optional<std::string>& instance) const;
     Code check_classic(const Claim& claim) const;
-    std::vector<PartitionKey> partitions_of(const Seat& seat) const;
+    std::vector<PartitionKey> partitions_of(const MemberEntry& entry) const;
     NamedAssignment with_names(const std::vector<PartitionKey>& partitions) const;
-    Bytes classic_assignment(const Seat& seat) const;
+    Bytes classic_assignment(const MemberEntry& entry) const;
 
-    // Looks up the member's topics, and seats it in place of `old`, which may be null or have another id.
-    Code update(Seat* old, RosterMember member, Survey& survey, const Context& context);
-    void depart(Seat& seat, bool comes_back, Time now);
-    void remove(const Seat& seat, Time now);
-    void unseat(const Seat& seat);
-    void renew(Seat& seat, Time now);
-    void expect_revocation(Seat& seat, Time now);
+    // Looks up the member's topics, and puts it in place of `old`, which may be null or have another id.
+    Code update(MemberEntry* old, AssignedMember member, StepInputs& inputs, const Context& context);
+    void depart(MemberEntry& entry, bool comes_back, Time now);
+    void remove(const MemberEntry& entry, Time now);
+    void erase_entry(const MemberEntry& entry);
+    void renew(MemberEntry& entry, Time now);
+    void expect_revocation(MemberEntry& entry, Time now);
 
     void raise_epoch();
     void assign_if_due(Time now);
     void assign();
-    bool can_advance(const RosterMember& member, const Report& report) const;
-    void advance(Seat& seat, const Report& report, Time now);
+    bool can_advance(const AssignedMember& member, const Report& report) const;
+    void advance(MemberEntry& entry, const Report& report, Time now);
     // Moves the partitions that the target lacks from `owned` to `revoking`.
-    static void revoke(RosterMember& member);
-    void release(Seat& seat);
+    static void revoke(AssignedMember& member);
+    void release(MemberEntry& entry);
     bool is_held(PartitionKey partition) const;
-    void mark(const Holdings& holdings, bool is_held);
-    std::size_t weight_of(const RosterTopic& topic) const;
+    void mark(const OwnedPartitions& partitions, bool is_held);
+    std::size_t weight_of(const SubscribedTopic& topic) const;
     // Builds the indexes and the weight. Returns false if the members do not fit together.
     bool index();
 
-    RosterHead head_;
-    RosterTopics topics_;  // has every topic that a member mentions
-    std::map<std::string, Seat> seats_;
+    AssignmentHead head_;
+    SubscribedTopics topics_;  // has every topic that a member mentions
+    std::map<std::string, MemberEntry> entries_;
     std::map<std::string, std::string> instances_;     // the member id of each static member
     std::map<std::uint64_t, std::vector<bool>> held_;  // whether a member owns or revokes a partition
     std::size_t weight_ = 0;

@@ -93,7 +93,7 @@ struct ShareGroupHeartbeatResponse : BeatReply {
     static constexpr Call kCall = Call::kShareGroupHeartbeat;
 };
 
-struct RosterQuestion {
+struct GroupDescribeRequest {
     std::vector<std::string> group_ids{};
     bool include_authorized_operations = false;
     MR_WALK {
@@ -101,10 +101,10 @@ struct RosterQuestion {
         MR_FIELD(include_authorized_operations);
     }
 };
-struct ConsumerGroupDescribeRequest : RosterQuestion {
+struct ConsumerGroupDescribeRequest : GroupDescribeRequest {
     static constexpr Call kCall = Call::kConsumerGroupDescribe;
 };
-struct ShareGroupDescribeRequest : RosterQuestion {
+struct ShareGroupDescribeRequest : GroupDescribeRequest {
     static constexpr Call kCall = Call::kShareGroupDescribe;
 };
 
@@ -124,7 +124,7 @@ struct NamedAssignment {
 };
 
 template <class Member>
-struct DescribedRoster {
+struct DescribedGroup {
     Code error_code = Code::kNone;
     NullableString error_message{};
     std::string group_id{};
@@ -176,7 +176,7 @@ struct ConsumerGroupDescribeResponse {
         }
     };
     std::int32_t throttle_time_ms = 0;
-    std::vector<DescribedRoster<Member>> groups{};
+    std::vector<DescribedGroup<Member>> groups{};
     MR_WALK {
         MR_FIELD(throttle_time_ms);
         MR_FIELD(groups);
@@ -204,7 +204,7 @@ struct ShareGroupDescribeResponse {
         }
     };
     std::int32_t throttle_time_ms = 0;
-    std::vector<DescribedRoster<Member>> groups{};
+    std::vector<DescribedGroup<Member>> groups{};
     MR_WALK {
         MR_FIELD(throttle_time_ms);
         MR_FIELD(groups);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/groups/forgotten_transactions.h"
+#include "server/groups/hanging_transactions.h"
 
 #include <algorithm>
 #include <iterator>
@@ -8,21 +8,21 @@
 
 #include "common/telemetry/log.h"
 #include "segmentstore/state/partitions.h"
-#include "server/groups/errands.h"
+#include "server/groups/marker_sender.h"
 
 namespace millrace::kafka::group_service {
 
-void ForgottenTransactions::start() {
+void HangingTransactions::start() {
     gate_.spawn(shared_.main.executor, [this] { return run(); });
 }
 
-Task<void> ForgottenTransactions::close() {
+Task<void> HangingTransactions::close() {
     gate_.shut();
     closing_.notify_all();
     return gate_.close();
 }
 
-Task<void> ForgottenTransactions::run() {
+Task<void> HangingTransactions::run() {
     Clock& clock = shared_.main.clock;
     for (std::set<OpenPart> before; !gate_.closed();) {
         co_await closing_.wait_until(clock, clock.now() + kCheckEvery);
@@ -36,7 +36,7 @@ Task<void> ForgottenTransactions::run() {
     }
 }
 
-Task<std::set<ForgottenTransactions::OpenPart>> ForgottenTransactions::find_open() {
+Task<std::set<HangingTransactions::OpenPart>> HangingTransactions::find_open() {
     std::set<OpenPart> found;
     const auto in_partitions = [&found](container::Container& container) {
         for (const auto& [name, partition] : container.partitions().all()) {
@@ -52,15 +52,15 @@ Task<std::set<ForgottenTransactions::OpenPart>> ForgottenTransactions::find_open
         }
     };
     for (Loop* const loop : shared_.loops) {
-        (void)co_await local_.on_loop(*loop, [&](Visit& visit) {
-            visit.loop().shard.containers().for_each(in_partitions);
-            return visit_loop_groups(visit, "", in_group);
+        (void)co_await local_.on_loop(*loop, [&](Subrequest& subrequest) {
+            subrequest.loop().shard.containers().for_each(in_partitions);
+            return visit_loop_groups(subrequest, "", in_group);
         });
     }
     co_return found;
 }
 
-Task<void> ForgottenTransactions::abort_unknown(std::vector<OpenPart> suspects) {
+Task<void> HangingTransactions::abort_unknown(std::vector<OpenPart> suspects) {
     records::KafkaGroupsRequest request;
     request.set_action(records::KafkaGroupsRequest::FIND_UNENDED);
     const records::KafkaGroups reply = co_await admin_.ask_all(std::move(request));
@@ -77,9 +77,9 @@ Task<void> ForgottenTransactions::abort_unknown(std::vector<OpenPart> suspects) 
         const auto known = unended.find(one.producer);
         if (gate_.closed() || (known != unended.end() && known->second <= one.number)) continue;
         // This changes nothing if the transaction has ended meanwhile.
-        const groups::Errand abort{groups::Act::kAbort, {one.producer, one.epoch}, one.number, {}, one.scope,
-                                   {one.part}};
-        if ((co_await perform_errand(shared_, abort)).front() != Code::kNone) continue;
+        const groups::TransactionMarker abort{
+            groups::MarkerType::kAbort, {one.producer, one.epoch}, one.number, {}, one.scope, {one.part}};
+        if ((co_await write_marker(shared_, abort)).front() != Code::kNone) continue;
         MR_LOG_WARN("a Kafka transaction that no coordinator knows is aborted", {"producer", one.producer},
                     {"part", one.part.is_group() ? escaped_group_id(one.part.name) : one.part.name});
     }

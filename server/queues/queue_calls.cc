@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/queues/work_calls.h"
+#include "server/queues/queue_calls.h"
 
 #include <algorithm>
 #include <utility>
@@ -12,15 +12,15 @@
 namespace millrace::kafka::queue_service {
 namespace {
 
-constexpr std::chrono::seconds kCrewTopicsLife{1};
-constexpr std::chrono::seconds kCrewTopicsLifeMax{10};
+constexpr std::chrono::seconds kGroupTopicsLife{1};
+constexpr std::chrono::seconds kGroupTopicsLifeMax{10};
 constexpr std::chrono::seconds kOwnerReplyLimit{8};
 // The workers that a watch has woken get this long to take their records, before it wakes more.
 constexpr std::chrono::milliseconds kWokenPause{5};
 constexpr std::chrono::milliseconds kWatchRetryPause{100};
 // The controller's own calls need the other places.
 constexpr std::size_t kWaitingWorkersMax = rpc::kMaxRunningCalls / 2;
-constexpr std::size_t kCrewBytes = 512;
+constexpr std::size_t kWorkerGroupBytes = 512;
 
 Result<void> check_queue_request(const records::QueueRequest& request) {
     using Request = records::QueueRequest;
@@ -61,14 +61,14 @@ Error refuse_worker(const Caller& caller, const std::string& group, const std::s
 
 }  // namespace
 
-Task<void> WorkCalls::close() {
+Task<void> QueueCalls::close() {
     gate_.shut();
     for (const auto& [address, channel] : std::exchange(channels_, {})) co_await channel->close();
     co_await gate_.close();
     co_await work_.close();
 }
 
-Task<Result<std::string>> WorkCalls::handle(rpc::Request call) {
+Task<Result<std::string>> QueueCalls::handle(rpc::Request call) {
     MR_CO_TRY(const Gate::Pass pass, gate_.enter());
     Caller caller{"", {call.metadata["authorization"], call.certificate_name, call.peer, call.certificate_is_own}};
     if (auth::Authenticator* const authenticator = shared_.options.authenticator) {
@@ -91,81 +91,83 @@ Task<Result<std::string>> WorkCalls::handle(rpc::Request call) {
         co_return refuse_worker(caller, request.group(),
                                 std::string{auth::permission_name(needed)} + " on " + resource);
 
-    const CrewHandle* const known = crews_.find(resource);
-    const CrewHandle crew = known != nullptr ? *known : std::make_shared<Crew>();
-    if (known == nullptr) crews_.put(resource, crew, kCrewBytes + 2 * resource.size());
+    const WorkerGroupHandle* const known = worker_groups_.find(resource);
+    const WorkerGroupHandle workers = known != nullptr ? *known : std::make_shared<WorkerGroup>();
+    if (known == nullptr) worker_groups_.put(resource, workers, kWorkerGroupBytes + 2 * resource.size());
     const bool is_outdated =
-        request.action() != Request::SETTLE && crew->asked_at + kCrewTopicsLifeMax < shared_.main.clock.now();
-    MR_CO_TRY(Topics topics, co_await admit(caller, crew, request, is_outdated));
-    if (request.action() == Request::WAIT) co_return (co_await wait(crew, topics, request)).SerializeAsString();
+        request.action() != Request::SETTLE && workers->asked_at + kGroupTopicsLifeMax < shared_.main.clock.now();
+    MR_CO_TRY(Topics topics, co_await admit(caller, workers, request, is_outdated));
+    if (request.action() == Request::WAIT) co_return (co_await wait(workers, topics, request)).SerializeAsString();
     if (request.action() == Request::TAKE) {
         Reply reply = co_await take(topics, request);
         if (reply.records().empty() && !reply.trouble().empty()) {
             // The group or its topic may be gone.
-            MR_CO_TRY_VOID(co_await admit(caller, crew, request, true));
+            MR_CO_TRY_VOID(co_await admit(caller, workers, request, true));
         }
         co_return reply.SerializeAsString();
     }
     // The node that has issued a receipt may know of a newer topic or partition.
     const auto is_known = [&](const Request::Item& item) { return container_of_receipt(topics, item).has_value(); };
     if (!std::ranges::all_of(request.items(), is_known)) {
-        MR_CO_TRY(topics, co_await admit(caller, crew, request, true));
+        MR_CO_TRY(topics, co_await admit(caller, workers, request, true));
     }
     co_return (co_await follow_receipts(topics, request)).SerializeAsString();
 }
 
-Task<Result<void>> WorkCalls::learn_topics(CrewHandle crew, Request request) {
+Task<Result<void>> QueueCalls::learn_topics(WorkerGroupHandle workers, Request request) {
     const MonotonicTime wanted_at = shared_.main.clock.now();
-    const Permits::Permit turn = co_await crew->asking.take();
-    if (crew->asked_at > wanted_at && !crew->topics.empty()) co_return ok();
-    crew->asked_at = shared_.main.clock.now();
+    const Permits::Permit turn = co_await workers->asking.take();
+    if (workers->asked_at > wanted_at && !workers->topics.empty()) co_return ok();
+    workers->asked_at = shared_.main.clock.now();
     const Result<ShareTerms> terms = co_await ask_share_terms(shared_, admin_, request.scope(), request.group());
     // The queues work on while the group's coordinator is away.
-    if (!terms && !terms.error().is(ErrorCode::kNotFound)) co_return crew->topics.empty() ? terms.error() : ok();
-    crew->topics.clear();
-    crew->topic_ids.clear();
+    if (!terms && !terms.error().is(ErrorCode::kNotFound)) co_return workers->topics.empty() ? terms.error() : ok();
+    workers->topics.clear();
+    workers->topic_ids.clear();
     if (!terms) {
         co_return Error{ErrorCode::kNotFound, "share group '" + request.scope() + "/" +
                                                   escaped_group_id(request.group()) +
                                                   "' does not exist; make it with 'millrace group create --share'"};
     }
     for (const auto& [id, topic] : terms->topics) {
-        crew->topics.push_back(topic.name);
-        crew->topic_ids.insert(id);
+        workers->topics.push_back(topic.name);
+        workers->topic_ids.insert(id);
     }
     co_return ok();
 }
 
-Task<Result<WorkCalls::Topics>> WorkCalls::admit(const Caller& caller, CrewHandle crew, Request& request, bool afresh) {
+Task<Result<QueueCalls::Topics>> QueueCalls::admit(const Caller& caller, WorkerGroupHandle workers, Request& request,
+                                                   bool afresh) {
     if (afresh) co_await shared_.topics.refresh();
-    if (afresh || crew->topics.empty()) {
-        MR_CO_TRY_VOID(co_await learn_topics(crew, request));
-    } else if (crew->asked_at + kCrewTopicsLife < shared_.main.clock.now() && !std::exchange(crew->is_asking, true)) {
+    if (afresh || workers->topics.empty()) {
+        MR_CO_TRY_VOID(co_await learn_topics(workers, request));
+    } else if (workers->asked_at + kGroupTopicsLife < shared_.main.clock.now() &&
+               !std::exchange(workers->is_asking, true)) {
         // A coordinator that hangs must not delay the renewal of a lock.
-        gate_.spawn(shared_.main.executor, [this, crew, request]() -> Task<void> {
-            (void)co_await learn_topics(crew, request);
-            crew->is_asking = false;
+        gate_.spawn(shared_.main.executor, [this, workers, request]() -> Task<void> {
+            (void)co_await learn_topics(workers, request);
+            workers->is_asking = false;
         });
     }
     Topics topics;
     request.clear_topics();
-    for (const std::string& name : std::vector{crew->topics}) {
+    for (const std::string& name : std::vector{workers->topics}) {
         // The message must not name the topic.
         if (!may_read_topic(caller, request.scope(), name))
             co_return refuse_worker(caller, request.group(), "READ on every topic of the group");
         const Result<TopicHandle> topic = co_await shared_.topics.find(request.scope(), name);
         if (!topic && (topic.error().is(ErrorCode::kNotFound) || topic.error().is(ErrorCode::kInUse))) continue;
         if (!topic) co_return topic.error();
-        if (!crew->topic_ids.contains((*topic)->id)) continue;
+        if (!workers->topic_ids.contains((*topic)->id)) continue;
         topics.push_back(*topic);
         request.add_topics(name);
     }
     if (!topics.empty()) co_return topics;
-    if (!afresh) co_return co_await admit(caller, crew, request, true);
+    if (!afresh) co_return co_await admit(caller, workers, request, true);
     co_return Error{ErrorCode::kNotFound, "the share group has no topic; add one with 'millrace group reset --stream'"};
 }
 
-std::vector<std::int32_t> WorkCalls::owners_of(const Topics& topics, Reply& reply) const {
+std::vector<std::int32_t> QueueCalls::owners_of(const Topics& topics, Reply& reply) const {
     const ClusterMap cluster = shared_.options.cluster();
     std::vector<std::int32_t> owners;
     for (const TopicHandle& topic : topics) {
@@ -181,7 +183,7 @@ std::vector<std::int32_t> WorkCalls::owners_of(const Topics& topics, Reply& repl
     return owners;
 }
 
-Task<records::QueueReply> WorkCalls::ask_node(std::int32_t id, Request request) {
+Task<records::QueueReply> QueueCalls::ask_node(std::int32_t id, Request request) {
     const ClusterMap cluster = shared_.options.cluster();
     if (id == cluster.self) co_return co_await work_.answer(std::move(request));
     Result<std::string> bytes = Error{ErrorCode::kUnavailable, "it has left"};
@@ -203,45 +205,46 @@ Task<records::QueueReply> WorkCalls::ask_node(std::int32_t id, Request request) 
     co_return reply;
 }
 
-Task<records::QueueReply> WorkCalls::wait(CrewHandle crew, const Topics& topics, const Request& request) {
+Task<records::QueueReply> QueueCalls::wait(WorkerGroupHandle workers, const Topics& topics, const Request& request) {
     Reply reply;
     if (waiting_ >= kWaitingWorkersMax) reply.set_trouble("too many workers wait at this node");
     if (waiting_ >= kWaitingWorkersMax || request.wait_ms() == 0) co_return reply;
     for (const std::int32_t node : owners_of(topics, reply)) {
-        if (crew->watched.insert(node).second)
-            gate_.spawn(shared_.main.executor, [this, crew, node, request] { return watch(crew, node, request); });
+        if (workers->watched.insert(node).second)
+            gate_.spawn(shared_.main.executor,
+                        [this, workers, node, request] { return watch(workers, node, request); });
     }
     // No watch would notice the new owner of a partition that has none now.
     const auto time = std::min(std::chrono::milliseconds{request.wait_ms()},
                                reply.trouble().empty() ? proto::kQueueWaitMax : kWatchRetryPause);
     reply.clear_trouble();
     ++waiting_;
-    reply.set_ready(co_await crew->ready.wait_until(shared_.main.clock, shared_.main.clock.now() + time) ? 1 : 0);
+    reply.set_ready(co_await workers->ready.wait_until(shared_.main.clock, shared_.main.clock.now() + time) ? 1 : 0);
     --waiting_;
     co_return reply;
 }
 
-Task<void> WorkCalls::watch(CrewHandle crew, std::int32_t node, Request request) {
+Task<void> QueueCalls::watch(WorkerGroupHandle workers, std::int32_t node, Request request) {
     Clock& clock = shared_.main.clock;
     co_await yield();
-    while (crew->ready.waiting() > 0 && !crew->topics.empty() && !gate_.closed()) {
+    while (workers->ready.waiting() > 0 && !workers->topics.empty() && !gate_.closed()) {
         const MonotonicTime began = clock.now();
-        request.mutable_topics()->Assign(crew->topics.begin(), crew->topics.end());
+        request.mutable_topics()->Assign(workers->topics.begin(), workers->topics.end());
         const Reply reply = co_await ask_node(node, request);
-        for (std::uint64_t i = 0; i < reply.ready() && crew->ready.waiting() > 0; ++i) crew->ready.notify_one();
+        for (std::uint64_t i = 0; i < reply.ready() && workers->ready.waiting() > 0; ++i) workers->ready.notify_one();
         if (reply.ready() > 0) {
             co_await sleep_for(clock, kWokenPause);
         } else if (clock.now() < began + kWatchRetryPause) {
             // The partitions may have moved. The worker that this wakes waits again, and so finds their owners.
             co_await sleep_for(clock, kWatchRetryPause);
-            crew->ready.notify_one();
+            workers->ready.notify_one();
             break;
         }
     }
-    crew->watched.erase(node);
+    workers->watched.erase(node);
 }
 
-Task<records::QueueReply> WorkCalls::take(const Topics& topics, const Request& request) {
+Task<records::QueueReply> QueueCalls::take(const Topics& topics, const Request& request) {
     Clock& clock = shared_.main.clock;
     Reply reply;
     // The size is not known yet, so the call only waits for earlier debts.
@@ -262,7 +265,7 @@ Task<records::QueueReply> WorkCalls::take(const Topics& topics, const Request& r
     co_return reply;
 }
 
-Task<records::QueueReply> WorkCalls::follow_receipts(const Topics& topics, const Request& request) {
+Task<records::QueueReply> QueueCalls::follow_receipts(const Topics& topics, const Request& request) {
     const ClusterMap cluster = shared_.options.cluster();
     Reply reply;
     std::map<std::int32_t, std::vector<int>> by_node;

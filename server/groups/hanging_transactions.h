@@ -16,12 +16,12 @@
 
 namespace millrace::kafka::group_service {
 
-class ForgottenTransactions {
+class HangingTransactions {
 public:
     // The coordinators are asked about the transactions that two checks in a row find open.
     static constexpr std::chrono::minutes kCheckEvery{5};
 
-    ForgottenTransactions(Shared& shared, LocalGroups& local, GroupAdmin& admin)
+    HangingTransactions(Shared& shared, LocalGroups& local, GroupAdmin& admin)
         : shared_{shared}, local_{local}, admin_{admin} {}
     void start();
     Task<void> close();

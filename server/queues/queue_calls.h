@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Serves the call kafkaQueues on the controller's port (docs/formats/queue-calls.md). The node that gets the call
-// checks the user's permissions, and asks the owners of the partitions as a node. Thread rule: the main loop. Lifetime:
-// close() must have completed before destruction.
+// Serves the call kafkaQueues on the controller's port (docs/formats/queue-calls.md). It has these duties:
+//   - It checks the request, the user's permissions and the scope's rate.
+//   - It asks the owners of the partitions, as a node. LocalQueueCalls answers there.
+//   - It holds the calls of workers that wait for records.
+// Thread rule: the main loop. Lifetime: close() must have completed before destruction.
 #pragma once
 
 #include <map>
@@ -12,14 +14,14 @@
 #include <vector>
 
 #include "common/base/recent.h"
-#include "server/queues/local_work.h"
+#include "server/queues/local_queue_calls.h"
 
 namespace millrace::kafka::queue_service {
 
-class WorkCalls {
+class QueueCalls {
 public:
-    WorkCalls(Shared& shared, LocalGroups& local, GroupAdmin& admin, QueueCommons& commons)
-        : shared_{shared}, admin_{admin}, work_{shared, local, commons} {}
+    QueueCalls(Shared& shared, LocalGroups& local, GroupAdmin& admin, QueueService& service)
+        : shared_{shared}, admin_{admin}, work_{shared, local, service} {}
     Task<void> close();
 
     Task<Result<std::string>> handle(rpc::Request call);
@@ -30,7 +32,7 @@ private:
     using Topics = std::vector<TopicHandle>;
     // The calls for one group share this. So each owner gets one waiting call from this node, and not one for each
     // worker.
-    struct Crew {
+    struct WorkerGroup {
         std::vector<std::string> topics;
         std::set<std::uint64_t> topic_ids;  // a later topic of the same name is not the group's
         MonotonicTime asked_at = MonotonicTime::min();
@@ -39,25 +41,25 @@ private:
         std::set<std::int32_t> watched;  // the ids of nodes
         Signal ready;
     };
-    using CrewHandle = std::shared_ptr<Crew>;
+    using WorkerGroupHandle = std::shared_ptr<WorkerGroup>;
 
     // Returns the group's topics if the caller may use them all, and names them in the request.
-    Task<Result<Topics>> admit(const Caller& caller, CrewHandle crew, Request& request, bool afresh);
-    Task<Result<void>> learn_topics(CrewHandle crew, Request request);
+    Task<Result<Topics>> admit(const Caller& caller, WorkerGroupHandle workers, Request& request, bool afresh);
+    Task<Result<void>> learn_topics(WorkerGroupHandle workers, Request request);
     // In random order. A partition without an owner becomes the reply's trouble.
     std::vector<std::int32_t> owners_of(const Topics& topics, Reply& reply) const;
     // A failure becomes the reply's trouble.
     Task<Reply> ask_node(std::int32_t id, Request request);
 
-    Task<Reply> wait(CrewHandle crew, const Topics& topics, const Request& request);
-    Task<void> watch(CrewHandle crew, std::int32_t node, Request request);
+    Task<Reply> wait(WorkerGroupHandle workers, const Topics& topics, const Request& request);
+    Task<void> watch(WorkerGroupHandle workers, std::int32_t node, Request request);
     Task<Reply> take(const Topics& topics, const Request& request);
     Task<Reply> follow_receipts(const Topics& topics, const Request& request);
 
     Shared& shared_;
     GroupAdmin& admin_;
-    LocalWork work_;
-    Recent<std::string, CrewHandle> crews_{shared_.options.memory_bytes / 128};
+    LocalQueueCalls work_;
+    Recent<std::string, WorkerGroupHandle> worker_groups_{shared_.options.memory_bytes / 128};
     std::map<std::string, std::shared_ptr<rpc::Channel>> channels_;
     std::size_t waiting_ = 0;
     Gate gate_;

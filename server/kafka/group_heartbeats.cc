@@ -52,8 +52,8 @@ Task<BeatReply> answer_beat(Exchange& exchange, GroupType type, groups::Beat bea
                                                        : RequestKind::kOther,
                        .sees_offsets = joins};
     BeatReply reply;
-    const auto step = [&](groups::Group& group, groups::Survey& survey, const groups::Context& context,
-                          groups::Ticket) { reply = group.heartbeat(type, beat, origin, survey, context); };
+    const auto step = [&](groups::Group& group, groups::StepInputs& inputs, const groups::Context& context,
+                          groups::Ticket) { reply = group.heartbeat(type, beat, origin, inputs, context); };
     Failure failure = check_beat(exchange, type, beat);
     if (!failure && joins) failure = co_await check_scope_of_group(exchange);
     if (!failure) failure = co_await run_as_member(exchange, beat.group_id, use, step);
@@ -62,17 +62,18 @@ Task<BeatReply> answer_beat(Exchange& exchange, GroupType type, groups::Beat bea
     co_return BeatReply{0, exchange.note(failure), failure.message.empty() ? to_string(failure.code) : failure.message};
 }
 
-using RosterView = DescribedRoster<ConsumerGroupDescribeResponse::Member>;
+using GroupView = DescribedGroup<ConsumerGroupDescribeResponse::Member>;
 
-Task<std::vector<RosterView>> describe_rosters(Exchange& exchange, GroupType type, const RosterQuestion& question) {
+Task<std::vector<GroupView>> describe_assigned_groups(Exchange& exchange, GroupType type,
+                                                      const GroupDescribeRequest& question) {
     // A partition of a share group has no weight in the members that get it.
     const std::size_t slices = type == GroupType::kShare ? 8 * groups::kSharePairsMax : 0;
     const Caller& caller = exchange.caller();
-    std::vector<RosterView> views;
+    std::vector<GroupView> views;
     std::size_t unreserved = 0;
     for (std::set<std::string_view> seen; const std::string& id : question.group_ids) {
         if (!seen.insert(id).second) continue;
-        RosterView view;
+        GroupView view;
         Failure refusal;
         std::size_t bytes = 0;
         const auto look = [&](groups::Group& group, const groups::Context&, groups::Ticket) {
@@ -82,13 +83,14 @@ Task<std::vector<RosterView>> describe_rosters(Exchange& exchange, GroupType typ
             if (group.type() != type) {
                 // Clients then ask with DescribeGroups.
                 refusal = {Code::kGroupIdNotFound, "no " + std::string{to_string(type)} + " group has this id"};
-            } else if (caller.identity && !std::ranges::all_of(group.roster().subscriptions(), may_read)) {
+            } else if (caller.identity && !std::ranges::all_of(group.server_assignment().subscriptions(), may_read)) {
                 refusal = {Code::kTopicAuthorizationFailed, "the user needs READ on every topic of the group"};
             } else if (bytes > 0) {
-                view = group.roster().describe();
+                view = group.server_assignment().describe();
             } else {
-                bytes = 2 * group.roster().weight() + std::min(slices, group.size() * group.lasting_weight() / 8);
-                if ((unreserved += bytes) <= kFreeBytes) view = group.roster().describe();
+                bytes = 2 * group.server_assignment().weight() +
+                        std::min(slices, group.size() * group.lasting_weight() / 8);
+                if ((unreserved += bytes) <= kFreeBytes) view = group.server_assignment().describe();
             }
         };
         Failure failure = co_await run_on_group(exchange, id, {.only_reads = true}, look);
@@ -124,13 +126,14 @@ Task<ShareGroupHeartbeatResponse> serve(Exchange& exchange, ShareGroupHeartbeatR
 }
 
 Task<ConsumerGroupDescribeResponse> serve(Exchange& exchange, ConsumerGroupDescribeRequest request) {
-    co_return ConsumerGroupDescribeResponse{0, co_await describe_rosters(exchange, GroupType::kConsumer, request)};
+    co_return ConsumerGroupDescribeResponse{0,
+                                            co_await describe_assigned_groups(exchange, GroupType::kConsumer, request)};
 }
 
 Task<ShareGroupDescribeResponse> serve(Exchange& exchange, ShareGroupDescribeRequest request) {
     ShareGroupDescribeResponse response;
-    std::vector<RosterView> views = co_await describe_rosters(exchange, GroupType::kShare, request);
-    for (RosterView& view : views) {
+    std::vector<GroupView> views = co_await describe_assigned_groups(exchange, GroupType::kShare, request);
+    for (GroupView& view : views) {
         response.groups.push_back({view.error_code,
                                    view.error_message,
                                    view.group_id,

@@ -14,20 +14,20 @@ namespace {
 
 using namespace std::chrono_literals;
 
-class KafkaRoster : public ::testing::Test {
+class KafkaAssignment : public ::testing::Test {
 protected:
     Context context() { return {rules, random, now, room, room}; }
     void store() {
         if (Change change = group.take_change(); !change.is_empty()) log.push_back(std::move(change));
     }
     BeatReply send(const Beat& beat) {
-        Survey survey;
-        BeatReply reply = group.heartbeat(type, beat, {}, survey, context());
-        if (std::exchange(survey.need, Survey::Need::kNothing) == Survey::Need::kTopics) {
-            survey.lookup = Survey::Lookup::kDone;
-            survey.topics = survey.classic_topics = {{1, {"t", 2}}};
-            survey.starts = {{1, {"t", {{0, {0, 7}}}}}};
-            reply = group.heartbeat(type, beat, {}, survey, context());
+        StepInputs inputs;
+        BeatReply reply = group.heartbeat(type, beat, {}, inputs, context());
+        if (std::exchange(inputs.need, StepInputs::Need::kNothing) == StepInputs::Need::kTopics) {
+            inputs.lookup = StepInputs::Lookup::kDone;
+            inputs.topics = inputs.classic_topics = {{1, {"t", 2}}};
+            inputs.starts = {{1, {"t", {{0, {0, 7}}}}}};
+            reply = group.heartbeat(type, beat, {}, inputs, context());
         }
         store();
         return reply;
@@ -60,7 +60,7 @@ protected:
     std::vector<Change> log;
 };
 
-TEST_F(KafkaRoster, AMemberThatKeepsARevokedPartitionIsRemoved) {
+TEST_F(KafkaAssignment, AMemberThatKeepsARevokedPartitionIsRemoved) {
     EXPECT_EQ(count(join("a")), 2u);
     EXPECT_EQ(join("b").heartbeat_interval_ms, 200);
     EXPECT_EQ(group.state(), "Assigning");
@@ -75,7 +75,7 @@ TEST_F(KafkaRoster, AMemberThatKeepsARevokedPartitionIsRemoved) {
     EXPECT_EQ(count(send({"g", "b", 2})), 2u);
 }
 
-TEST_F(KafkaRoster, AnOldEpochCommitsOnlyWhatTheMemberHasKept) {
+TEST_F(KafkaAssignment, AnOldEpochCommitsOnlyWhatTheMemberHasKept) {
     join("a");
     join("b");
     pass(1s);
@@ -85,7 +85,7 @@ TEST_F(KafkaRoster, AnOldEpochCommitsOnlyWhatTheMemberHasKept) {
     EXPECT_EQ(commit({"a", {}, 1}, 1), Code::kStaleMemberEpoch);
     EXPECT_EQ(commit({"a", {}, 3}), Code::kStaleMemberEpoch);
     EXPECT_EQ(commit({}), Code::kUnknownMemberId);
-    ASSERT_EQ(group.perform({Act::kBegin, {9, 0}, 1}, context()), Code::kNone);
+    ASSERT_EQ(group.perform({MarkerType::kBegin, {9, 0}, 1}, context()), Code::kNone);
     for (const std::int32_t index : {0, 1}) {
         OffsetEdit edit{"t", {1, index}, {6}};
         EXPECT_EQ(group.commit_later({9, 0}, 0, {"a", {}, 1}, {&edit, 1}, context()),
@@ -94,20 +94,20 @@ TEST_F(KafkaRoster, AnOldEpochCommitsOnlyWhatTheMemberHasKept) {
     }
 }
 
-TEST_F(KafkaRoster, AStaticMemberKeepsItsPartitionsForOneSession) {
+TEST_F(KafkaAssignment, AStaticMemberKeepsItsPartitionsForOneSession) {
     join("a", "pod");
     EXPECT_EQ(join("b", "pod").error_code, Code::kUnreleasedInstanceId);
     send({"g", "a", kAwayEpoch, "pod"});
     pass(44s);
     EXPECT_EQ(count(join("b", "pod")), 2u);
-    EXPECT_EQ(group.roster().head().epoch, 1);
+    EXPECT_EQ(group.server_assignment().head().epoch, 1);
     EXPECT_EQ(send({"g", "a", 1, "pod"}).error_code, Code::kFencedInstanceId);
     send({"g", "b", kAwayEpoch, "pod"});
     pass(45s);
     EXPECT_EQ(group.state(), "Empty");
 }
 
-TEST_F(KafkaRoster, OffsetsExpireOnlyAWeekAfterTheLastMember) {
+TEST_F(KafkaAssignment, OffsetsExpireOnlyAWeekAfterTheLastMember) {
     join("a");
     ASSERT_EQ(commit({"a", {}, 1}), Code::kNone);
     now += std::chrono::days{30};
@@ -120,7 +120,7 @@ TEST_F(KafkaRoster, OffsetsExpireOnlyAWeekAfterTheLastMember) {
     EXPECT_FALSE(group.exists());
 }
 
-TEST_F(KafkaRoster, AClassicGroupWithItsOwnDataIsNotConverted) {
+TEST_F(KafkaAssignment, AClassicGroupWithItsOwnDataIsNotConverted) {
     group.members().join(
         {"g", 10'000, 10'000, "", {}, "consumer", {{"stream", encode_consumer_data(Subscription{{"t"}}, 0)}}}, {1},
         context());
@@ -133,7 +133,7 @@ TEST_F(KafkaRoster, AClassicGroupWithItsOwnDataIsNotConverted) {
     EXPECT_EQ(group.type(), GroupType::kClassic);
 }
 
-TEST_F(KafkaRoster, AShareGroupKeepsItsStartsAndItsIdForEver) {
+TEST_F(KafkaAssignment, AShareGroupKeepsItsStartsAndItsIdForEver) {
     type = GroupType::kShare;
     join("a");
     pass(1s);
@@ -151,7 +151,7 @@ TEST_F(KafkaRoster, AShareGroupKeepsItsStartsAndItsIdForEver) {
     EXPECT_EQ(join("a").error_code, Code::kGroupIdNotFound);
 }
 
-TEST_F(KafkaRoster, NothingGrowsWithoutRoom) {
+TEST_F(KafkaAssignment, NothingGrowsWithoutRoom) {
     room = 100;
     for (const GroupType one : {GroupType::kConsumer, GroupType::kShare}) {
         type = one;
@@ -162,7 +162,7 @@ TEST_F(KafkaRoster, NothingGrowsWithoutRoom) {
 }
 
 // A recovery may keep any of the changes. Their bytes are garbled here too, under a valid checksum.
-TEST_F(KafkaRoster, WorksOnAfterAnyPartOfItsChanges) {
+TEST_F(KafkaAssignment, WorksOnAfterAnyPartOfItsChanges) {
     for (const GroupType one : {GroupType::kShare, GroupType::kConsumer}) {
         type = one;
         group = {};
@@ -187,7 +187,7 @@ TEST_F(KafkaRoster, WorksOnAfterAnyPartOfItsChanges) {
         group.resume(context());
         type = group.type() == GroupType::kShare ? GroupType::kShare : GroupType::kConsumer;
         for (const char* id : {"a", "b"}) join(id);
-        (void)group.roster().describe();
+        (void)group.server_assignment().describe();
         pass(1h);
         pass(1s);
         ASSERT_EQ(count(join("z")), 2u) << round;
@@ -197,17 +197,17 @@ TEST_F(KafkaRoster, WorksOnAfterAnyPartOfItsChanges) {
 
 TEST(KafkaAssignors, CoverEachPartitionEvenlyWithTheFewestMoves) {
     SeededRandom random{1};
-    const RosterTopics topics{{1, {"a", 12}}, {2, {"b", 12}}, {3, {"c", 5}}};
-    std::deque<RosterMember> members;
+    const SubscribedTopics topics{{1, {"a", 12}}, {2, {"b", 12}}, {3, {"c", 5}}};
+    std::deque<AssignedMember> members;
     for (int round = 0; round < 400; ++round) {
         const bool are_alike = round < 200;
         const bool joins = members.size() < 2 || random.one_in(2);
         if (!joins) members.pop_front();
         if (joins) members.push_back({.client = {}, .topics = {1, 2, 3}});
         if (joins && !are_alike && random.one_in(2)) members.back().topics = {random.between(1, 4)};
-        std::vector<const RosterMember*> all;
+        std::vector<const AssignedMember*> all;
         std::set<PartitionKey> left;
-        for (const RosterMember& member : members) {
+        for (const AssignedMember& member : members) {
             all.push_back(&member);
             for (const std::uint64_t id : member.topics) {
                 for (std::int32_t index = 0; index < topics.at(id).partitions; ++index) left.insert({id, index});
@@ -235,8 +235,8 @@ TEST(KafkaAssignors, CoverEachPartitionEvenlyWithTheFewestMoves) {
 }
 
 TEST(KafkaAssignors, SlicesOfALargeShareGroupCoverItsTopics) {
-    const RosterMember member{.client = {}, .topics = {1, 2}};
-    const RosterTopics topics{{1, {"a", 4096}}, {2, {"b", 1}}};
+    const AssignedMember member{.client = {}, .topics = {1, 2}};
+    const SubscribedTopics topics{{1, {"a", 4096}}, {2, {"b", 1}}};
     std::set<PartitionKey> covered;
     std::size_t pairs = 0;
     for (const auto& slices : assign_slices(std::vector(1000, &member), topics)) {
