@@ -25,6 +25,10 @@ FORBIDDEN = [
     ("controller/", ("segmentstore/", "client/", "server/", "cli/", "millrace/")),
     ("client/", ("segmentstore/", "controller/", "server/", "cli/")),
     ("server/", ("cli/",)),
+    ("server/topics/", ("server/groups/", "server/queues/", "server/kafka/", "server/broker/")),
+    ("server/groups/", ("server/queues/", "server/kafka/", "server/broker/")),
+    ("server/queues/", ("server/kafka/", "server/broker/")),
+    ("server/kafka/", ("server/broker/",)),
     (
         "client/include/",
         ("common/runtime", "common/wire", "common/transport", "common/rpc", "proto/", "boost/", "grpcpp/", "google/"),
@@ -378,6 +382,11 @@ class Rules(unittest.TestCase):
         for header in ("segmentstore/port/session.h", "common/wire/messages.h"):
             found = self.found(f'#include "{header}"\n', name="segmentstore/store/s.h")
             self.assertIn(f"segmentstore/store/s.h:2: segmentstore/store/ may not include {header}", found)
+
+    def test_groups_and_queues_do_not_know_the_rooms_above_them(self):
+        for room, above in (("topics", "groups"), ("groups", "queues"), ("queues", "kafka"), ("kafka", "broker")):
+            found = self.found(f'#include "server/{above}/a.h"\n', name=f"server/{room}/s.h")
+            self.assertIn(f"server/{room}/s.h:2: server/{room}/ may not include server/{above}/a.h", found)
 
     def test_a_folder_of_the_controller_that_looks_upwards(self):
         found = self.found('#pragma once\n#include "controller/service/service.h"\n', name="controller/tables/t.h")
