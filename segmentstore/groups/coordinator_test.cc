@@ -203,7 +203,6 @@ TEST_F(CoordinatorTest, DoubtsItsGroupsForAWeekAfterEachRestore) {
         (void)coordinator->run({"s", "g"}, false, [&](Group&, const Context& one) { found = one.may_lack_groups; });
         return found;
     };
-    options.tiering.level = [] { return kFifthLevel; };
     for (int round = 0; round < 2; ++round) {
         EXPECT_FALSE(doubts());
         for (const bool is_restored : {true, false}) {

@@ -85,10 +85,6 @@ Task<Failure> settle_group(Subrequest& subrequest, ContainerHandle container, co
 
 Task<Failure> ask_coordinator(Subrequest& subrequest, ContainerId place, RequestKind kind, std::size_t bytes, Ask ask) {
     Loop& loop = subrequest.loop();
-    if (adds_to_log(kind) && !allows(loop.shard.commons().options.level(), feature::kTopics)) {
-        co_return Failure{Code::kCoordinatorNotAvailable,
-                          "the cluster's feature level has no Kafka groups; run 'millrace cluster finish-upgrade'"};
-    }
     const Deadline deadline = Deadline::after(subrequest.clock(), kGroupWaitLimit);
     const ContainerHandle container = co_await subrequest.enter(place, deadline);
     if (!container || container->stopped()) co_return Failure{Code::kNotCoordinator};
@@ -161,19 +157,6 @@ Task<Failure> run_on_id(Subrequest& subrequest, groups::GroupKey key, RequestKin
         co_await coordinator->wait_for_news(key, seen, deadline.when());
         if (subrequest.is_cancelled()) co_return Failure{code};
     }
-}
-
-Result<void> check_share_level(const Shared& shared) {
-    if (shared.loops.empty()) return Error{ErrorCode::kUnavailable, "the server is starting; try again"};
-    const std::uint32_t level = shared.loops.front()->shard.commons().options.level();
-    if (allows(level, feature::kShareGroups)) return ok();
-    // A node has such a level until it has read the cluster's, and consumers give up after a definite refusal.
-    if (!allows(level, feature::kTopics))
-        return Error{ErrorCode::kUnavailable,
-                     "the node is starting, or the cluster needs 'millrace cluster finish-upgrade'"};
-    return Error{ErrorCode::kUnsupported,
-                 "the cluster's feature level has only classic groups without settings. Upgrade all nodes, and then "
-                 "run 'millrace cluster finish-upgrade'"};
 }
 
 Task<bool> is_missing_scope(Shared& shared, std::string scope) {

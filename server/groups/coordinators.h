@@ -55,9 +55,8 @@ using IdStep = std::function<Code(groups::TransactionalId&, const groups::Contex
 Task<Failure> run_on_id(Subrequest& subrequest, groups::GroupKey key, RequestKind kind, IdStep step,
                         std::optional<std::string> creator = std::nullopt);
 
-// kUnsupported below the feature level of share groups. Thread rule for both: any loop.
-Result<void> check_share_level(const Shared& shared);
 // True only after a definite answer. The default scope is created on demand, so it is never missing.
+// Thread rule: any loop.
 Task<bool> is_missing_scope(Shared& shared, std::string scope);
 // Adds the cause and the remedy to a group's code, for the server's log.
 Failure group_failure(Code code, const std::string& id, const std::string& why = {});

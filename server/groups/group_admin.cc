@@ -236,7 +236,6 @@ GroupAdmin::Answer GroupAdmin::serve_group(const Caller& caller, Request request
     MR_CO_TRY_VOID(
         need_for_group_call(caller, only_shows ? Permission::kRead : shared_.options.to_use_groups, resource));
     const bool needs_terms = configures || action == Request::TERMS;
-    if (needs_terms) MR_CO_TRY_VOID(check_share_level(shared_));
     if (action == Request::COPY) {
         for (const auto& topic : request.topics()) {
             MR_CO_TRY_VOID(check_topic_name(topic.name()));

@@ -27,7 +27,6 @@ Task<void> HangingTransactions::run() {
     for (std::set<OpenPart> before; !gate_.closed();) {
         co_await closing_.wait_until(clock, clock.now() + kCheckEvery);
         if (gate_.closed()) co_return;
-        if (!allows(shared_.loops.front()->shard.commons().options.level(), feature::kContainedDamage)) continue;
         std::set<OpenPart> open = co_await find_open();
         std::vector<OpenPart> suspects;
         std::ranges::set_intersection(before, open, std::back_inserter(suspects));

@@ -135,7 +135,6 @@ Task<std::vector<Code>> write_marker(Shared& shared, const TransactionMarker& ma
     std::vector<Code> codes(marker.parts.size(), Code::kNotLeaderOrFollower);
     std::vector<Job> jobs;
     const Loop& any = *shared.loops.front();
-    if (!allows(any.shard.commons().options.level(), feature::kTopics)) co_return codes;
     for (std::size_t place = 0; place < marker.parts.size(); ++place) {
         Loop* const home = &any.home_of(container_of_part(marker, place, any.shard.containers().size()));
         const bool is_group = marker.parts[place].is_group();

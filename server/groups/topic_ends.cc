@@ -44,8 +44,7 @@ const TopicEnds::Found& TopicEnds::find(const Key& key) const {
 
 Task<void> TopicEnds::load(Deadline deadline) {
     if (topics_.empty()) co_return;
-    const bool asks_nodes = allows(shared_.loops.front()->shard.commons().options.level(), feature::kManyTopics);
-    if (asks_nodes) co_await shared_.topics.refresh();
+    co_await shared_.topics.refresh();
     const ClusterMap cluster = shared_.options.cluster();
     std::set<Key> described;
     std::vector<TopicHandle> held;
@@ -54,7 +53,7 @@ Task<void> TopicEnds::load(Deadline deadline) {
     for (auto& [key, found] : topics_) {
         const auto& [scope, name, id] = key;
         Result<TopicHandle> topic = TopicHandle{};
-        if (asks_nodes && !deadline.passed(shared_.main.clock)) topic = co_await shared_.topics.find(scope, name);
+        if (!deadline.passed(shared_.main.clock)) topic = co_await shared_.topics.find(scope, name);
         if (!topic || !*topic || (id != 0 && id != topic.value()->id)) {
             described.insert(key);
             continue;

@@ -15,8 +15,6 @@ using groups::GroupType;
 
 Failure check_beat(const Exchange& exchange, GroupType type, const groups::Beat& beat) {
     const auto invalid = [](const char* why) { return Failure{Code::kInvalidRequest, why}; };
-    if (const Result<void> allowed = check_share_level(exchange.shared()); !allowed)
-        return failure_in_group(allowed.error());
     if (beat.group_id.empty() || beat.member_id.empty() || beat.instance_id == "")
         return invalid("the ids of the group, the member and the instance cannot be empty");
     if (Failure refused = check_group(exchange, beat.group_id, false)) return refused;

@@ -167,21 +167,11 @@ TEST_P(KafkaGroupHeartbeats, SettingsAreCheckedAndMayPrecedeTheGroup) {
     EXPECT_EQ(get(again, "g", kTarget).configs.at(0).config_source, ConfigSource::kDefault);
 }
 
-TEST_P(KafkaGroupHeartbeats, AnOlderFeatureLevelStoresNothingNew) {
-    store_options_.level = [] { return kFourthLevel; };
+TEST_P(KafkaGroupHeartbeats, ANodeWithoutContainersLetsMembersRetry) {
     start();
-    Client& client = connect();
-    for (const Code code : {join(client, "g", {"t"}).error_code, share(client, "g", {"t"}).error_code,
-                            set(client, "g", kOrder, "key"), move_to(client, "g", 0), forget(client, "g")})
-        EXPECT_EQ(code, Code::kUnsupportedVersion);
-    EXPECT_TRUE(call<ListGroupsResponse>(client, ListGroupsRequest{}).groups.empty());
-}
-
-TEST_P(KafkaGroupHeartbeats, ANodeThatDoesNotKnowTheLevelYetLetsMembersRetry) {
-    store_options_.level = [] { return kOldestLevel; };
-    start();
-    EXPECT_EQ(join(connect(), "g", {"t"}).error_code, Code::kCoordinatorLoadInProgress);
-    EXPECT_EQ(share(connect(), "g", {"t"}, 1).error_code, Code::kCoordinatorLoadInProgress);
+    serve_containers(false);
+    EXPECT_EQ(join(connect(), "g", {"t"}).error_code, Code::kNotCoordinator);
+    EXPECT_EQ(share(connect(), "g", {"t"}, 1).error_code, Code::kNotCoordinator);
 }
 
 TEST_P(KafkaGroupHeartbeats, EachCallNeedsPermissionOnTheGroupAndItsTopics) {

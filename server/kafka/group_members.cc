@@ -55,8 +55,6 @@ FindCoordinatorResponse::Coordinator locate_coordinator(Exchange& exchange, cons
             return {.key = key, .node_id = node->id, .host = node->address.host, .port = node->address.port};
         failure = {Code::kCoordinatorNotAvailable,
                    "no node with a Kafka port serves container " + to_string(place) + " now"};
-        if (!cluster.nodes.empty() && !allows(exchange.loop().shard.commons().options.level(), feature::kTopics))
-            failure.message += ". Upgrade all nodes, and then run 'millrace cluster finish-upgrade'";
     }
     return {.key = key, .error_code = exchange.note(failure), .error_message = failure.message};
 }

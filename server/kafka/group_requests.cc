@@ -120,8 +120,6 @@ void refuse_old_connection(Exchange& exchange) {
 
 Failure failure_in_group(const Error& error) {
     switch (error.code()) {
-        case ErrorCode::kUnsupported:
-            return {Code::kUnsupportedVersion, error.detail()};
         case ErrorCode::kPermissionDenied:
             return {Code::kGroupAuthorizationFailed, error.detail()};
         case ErrorCode::kBadRequest:

@@ -229,14 +229,6 @@ TEST_P(KafkaGroups, OffsetsBelongToOneTopic) {
     EXPECT_THAT(call<OffsetFetchResponse>(client, OffsetFetchRequest{"g"}).topics, IsEmpty());
 }
 
-TEST_P(KafkaGroups, AnOlderFeatureLevelStoresNoGroup) {
-    store_options_.level = [] { return kThirdLevel; };
-    start();
-    Client& client = connect();
-    EXPECT_EQ(call<JoinGroupResponse>(client, join_request("g"), 2).error_code, Code::kCoordinatorNotAvailable);
-    EXPECT_THAT(listed(client), IsEmpty());
-}
-
 TEST_P(KafkaGroups, NeedPermissionOnTheGroupAndItsTopics) {
     set_users({"root:prn::*,READ_UPDATE", "ann:prn::/scope:kafka/reader-group:a*,READ;prn::/scope:kafka/stream:t,READ",
                "bob:prn::/scope:*/stream:t,READ_UPDATE"});

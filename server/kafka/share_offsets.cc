@@ -22,8 +22,6 @@ void set_outcome(const Exchange& exchange, auto& answer, const Failure& failure)
 }
 
 Failure check_share_group(const Exchange& exchange, const std::string& id) {
-    if (const Result<void> allowed = check_share_level(exchange.shared()); !allowed)
-        return failure_in_group(allowed.error());
     return id.empty() ? Failure{Code::kInvalidGroupId} : check_group(exchange, id, false);
 }
 

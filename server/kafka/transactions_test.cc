@@ -467,8 +467,6 @@ TEST_P(KafkaTransactions, AServerThatStillStartsGivesNoMetadata) {
     options_.cluster = [] {
         return topic_service::ClusterMap{"test", 7, {}, std::vector(kContainers, topic_service::kNoBroker)};
     };
-    // A cluster's node begins with the oldest level.
-    if (GetParam() > 1) store_options_.level = [] { return kOldestLevel; };
     start();
     Client& client = connect();
     client.send(MetadataRequest{});

@@ -41,11 +41,6 @@ QueueHandle LiveQueues::open(const QueueName& name, Failure& failure) {
     const Topic::Partition& partition = name.topic->partitions[static_cast<std::size_t>(name.index)];
     const ContainerHandle& container = loop_.shard.containers().find(partition.container);
     if (!container || container->stopped() || gate_.closed()) return fail(not_leader());
-    // A node that still starts has no containers, and does not know the level.
-    if (!allows(loop_.shard.commons().options.level(), feature::kShareGroups)) {
-        return fail({Code::kUnsupportedVersion,
-                     "the cluster's feature level has no queues; run 'millrace cluster finish-upgrade'"});
-    }
     const std::shared_ptr<groups::Coordinator> coordinator = coordinator_of(loop_, container);
     // The groups' budget counts a queue only once it is stored.
     if (service_.queues > loop_.shared.options.memory_bytes / 3 / groups::kQueueWeight &&

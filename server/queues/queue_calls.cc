@@ -78,8 +78,6 @@ Task<Result<std::string>> QueueCalls::handle(rpc::Request call) {
     if (!request.ParseFromString(call.body) || !Request::Action_IsValid(request.action()))
         co_return Error{ErrorCode::kInvalidArgument, "the request is not a QueueRequest"};
     MR_CO_TRY_VOID(check_queue_request(request));
-    if (const Result<void> level = check_share_level(shared_); !level && level.error().is(ErrorCode::kUnsupported))
-        co_return Error{ErrorCode::kFailedPrecondition, level.error().detail()};
     caller.scope = request.scope();
     if (!request.topics().empty()) {
         if (caller.identity && !caller.identity->node)

@@ -5,7 +5,6 @@
 //   kNotLeaderOrFollower      another node serves the partition
 //   kUnknownTopicOrPartition  the topic is gone
 //   kGroupIdNotFound          no share group of this id reads the topic
-//   kUnsupportedVersion       the cluster's feature level has no queues
 //   kCorruptMessage           the next record is damaged
 //   all others                transient, with a message; the call may have taken effect
 // Thread rule: a call with a subrequest runs on the loop of the partition's container, Loop::home_of().

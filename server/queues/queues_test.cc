@@ -402,17 +402,6 @@ TEST_F(KafkaQueues, NeedReadOnTheTopic) {
     EXPECT_EQ(settle(bob, 0, kAccept), Code::kTopicAuthorizationFailed);
 }
 
-TEST_F(KafkaQueues, NeedTheFifthLevel) {
-    store_options_.level = [] { return kFourthLevel; };
-    start();
-    Client& client = connect();
-    create(client, "t");
-    Sharer ann{"ann", look_up(client, "t").topic_id, &client};
-    EXPECT_THAT(take(ann), IsEmpty());
-    EXPECT_EQ(code_, Code::kUnsupportedVersion);
-    EXPECT_EQ(call_controller(group_call(GroupCall::CREATE_SHARE)).error().code(), ErrorCode::kFailedPrecondition);
-}
-
 // Goal: no key is at two workers or out of order, and no accepted record comes again, while the server fails.
 // Method: like Kafka's clients, the workers drop their acknowledgements with a session. Some records take long.
 class QueueFaults : public sim::SeededTest, protected QueueRig {
