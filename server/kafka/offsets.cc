@@ -68,8 +68,8 @@ void fail_remaining(std::span<Target> targets, const Failure& failure) {
     }
 }
 
-// The controller truncates the stream first, so that it and the stream's readers know the new head. Below
-// feature::kOffsetCuts it knows only positions, so the store must then cut the records that have none.
+// The controller cuts the partitions, so that it and the stream's readers know the new head. The reply has the starts
+// that the containers show afterwards.
 Task<DeleteRecordsResponse::Topic> delete_records(Exchange& exchange, DeleteRecordsRequest::Topic asked,
                                                   Deadline deadline) {
     const Caller& caller = exchange.caller();
@@ -116,7 +116,7 @@ Task<DeleteRecordsResponse::Topic> delete_records(Exchange& exchange, DeleteReco
         }
     }
     TopicHandle truncated = found.topic;
-    if (!request.positions().empty()) {
+    if (!request.positions().empty() || !request.starts().empty()) {
         request.set_scope(caller.scope);
         request.set_topic(asked.name);
         request.set_id(found.topic->id);
@@ -129,15 +129,14 @@ Task<DeleteRecordsResponse::Topic> delete_records(Exchange& exchange, DeleteReco
     }
 
     std::vector<std::int64_t> starts(targets.size());
-    const auto truncate = [&](std::size_t place, ContainerHandle container) -> Task<topics::Answer> {
-        const topics::Answer answer =
-            co_await Partitions::truncate(container, targets[place].partition().name, asked.partitions[place].offset);
+    const auto read_start = [&](std::size_t place, ContainerHandle container) -> Task<topics::Answer> {
+        const topics::Answer answer = Partitions::describe(*container, targets[place].partition().name);
         starts[place] =
             truncated->partitions[static_cast<std::size_t>(targets[place].index)].start(answer.start_offset);
         co_return answer;
     };
-    const auto truncate_all = [&]() -> Task<Result<void>> {
-        co_await ask_partitions(exchange, targets, deadline, truncate);
+    const auto read_starts = [&]() -> Task<Result<void>> {
+        co_await ask_partitions(exchange, targets, deadline, read_start);
         co_return ok();
     };
     std::vector<std::size_t> tried;
@@ -163,7 +162,7 @@ Task<DeleteRecordsResponse::Topic> delete_records(Exchange& exchange, DeleteReco
                                                                   .action = "DeleteRecords",
                                                                   .object = object,
                                                                   .detail = detail},
-                                                                 truncate_all(), judge);
+                                                                 read_starts(), judge);
         if (!logged) fail_remaining(targets, failure_of(logged.error()));
     }
 
