@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <map>
 
 #include "client/streams/segment_questions.h"
 #include "common/base/text.h"
@@ -14,31 +15,24 @@ namespace millrace::server::rest {
 
 Task<Result<std::optional<std::int64_t>>> SegmentTimes::offset_at(std::int64_t second) {
     using Offset = std::optional<std::int64_t>;
-    if (const auto known = offsets_.find(second); known != offsets_.end()) co_return Offset{known->second};
+    if (const Offset known = times_.position_at(second)) co_return known;
     client::SegmentQuestions questions{*client_};
     const auto offset = co_await questions.attribute(stream_, segment_, offset_at_attribute(second * 1000));
     if (!offset && !offset.error().is(ErrorCode::kNotFound)) co_return offset.error();
     if (!offset || *offset < 0) co_return Offset{};
-    offsets_[second] = *offset;
+    times_.learn({second, *offset});
     co_return Offset{*offset};
 }
 
 Task<Result<std::optional<std::int64_t>>> SegmentTimes::second_of(std::int64_t offset) {
     using Second = std::optional<std::int64_t>;
-    // The byte was stored at or after `low`, and before `high`.
-    std::int64_t low = -1;
-    std::int64_t high = last_second_ + 1;
-    for (const auto& [second, end] : offsets_) {
-        if (second < high) (end <= offset ? low : high) = second;
-    }
-    // Most bytes in question are recent, so the search starts with small steps back.
-    for (std::int64_t step = 1; high - low > 1; step = std::min(2 * step, high)) {
-        const std::int64_t second = std::max(high - step, low + (high - low) / 2);
-        MR_CO_TRY(const auto end, co_await offset_at(second));
+    while (const Second asked = times_.question(offset, offset + 1, false)) {
+        MR_CO_TRY(const auto end, co_await offset_at(*asked));
         if (!end) co_return Second{};
-        (*end <= offset ? low : high) = second;
     }
-    co_return low < 0 ? Second{} : Second{low};
+    // For truncated bytes, the search ends at its lower bound.
+    const std::int64_t second = times_.before(offset).second;
+    co_return second > 0 ? Second{second} : Second{};
 }
 
 Result<std::vector<EventPlace>> parse_event_places(std::string_view text, const std::string& parameter) {

@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Finds the second in which a segment stored a byte. A store maps only times to offsets, so this searches over times.
+// Finds the second in which a segment stored a byte. It puts the questions of StoredTimes to the store.
 // Thread rule: the controller's executor, one call at a time. Lifetime: the client core outlives this object.
 #pragma once
 
 #include <chrono>
 #include <cstdint>
-#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "client/client_core.h"
+#include "server/frontend/stored_times.h"
 
 namespace millrace::server::rest {
 
@@ -36,8 +36,7 @@ public:
     std::int64_t last_second() const { return last_second_; }
     // The end of the bytes that the segment stored before `second`.
     Task<Result<std::optional<std::int64_t>>> offset_at(std::int64_t second);
-    // Needs the fewest questions if the offsets of successive calls descend. The result is late where the store has
-    // thinned its index out.
+    // The result is late where the store has thinned its index out.
     Task<Result<std::optional<std::int64_t>>> second_of(std::int64_t offset);
 
 private:
@@ -45,7 +44,7 @@ private:
     StreamName stream_;
     SegmentId segment_;
     std::int64_t last_second_;
-    std::map<std::int64_t, std::int64_t> offsets_;  // the store's answers, by second
+    StoredTimes times_{last_second_ * 1000, INT64_MAX};  // the segment may still grow
 };
 
 }  // namespace millrace::server::rest

@@ -16,9 +16,9 @@
 #include "common/wire/event.h"
 #include "proto/controller/topic_calls.h"
 #include "proto/records/topic_calls.pb.h"
+#include "server/frontend/stored_times.h"
 #include "server/topics/node_client.h"
 #include "server/topics/shared.h"
-#include "server/topics/stored_times.h"
 
 namespace millrace::kafka::topic_service {
 namespace {
@@ -54,7 +54,7 @@ struct PreludePlace {
     std::shared_ptr<const std::vector<Span>> spans{};  // the next segments, without a gap
     SegmentId segment{-1};                             // the other members describe this one
     std::optional<std::int64_t> boundary{};            // an event begins here, at or before the offset
-    StoredTimes times{};
+    server::StoredTimes times{};
 };
 
 bool is_gone(const Error& error) { return error.is(ErrorCode::kNotFound) || error.is(ErrorCode::kTruncated); }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Learns when a sealed segment stored its bytes. A store maps only seconds to positions, and an old second can cost it
+// Learns when a segment stored its bytes. A store maps only seconds to positions, and an old second can cost it
 // a read from long-term storage, so this asks as little as it can. A plain value.
 #pragma once
 
@@ -9,7 +9,7 @@
 #include <map>
 #include <optional>
 
-namespace millrace::kafka::topic_service {
+namespace millrace::server {
 
 class StoredTimes {
 public:
@@ -43,11 +43,20 @@ public:
         const std::int64_t step = 3 * (positions_.rbegin()->first - high) + 1;
         return std::max(low + (high - low) / 2, low == 0 ? high - step : 0);
     }
+    // Ignores a second before 1970, or behind the segment's last one.
     void learn(Point point) {
         const auto later = positions_.upper_bound(point.second);
+        if (later == positions_.begin() || later == positions_.end()) return;
         positions_[point.second] = std::clamp(point.position, std::prev(later)->second, later->second);
     }
 
+    // Empty unless learn() has had this second.
+    std::optional<std::int64_t> position_at(std::int64_t second) const {
+        const auto found = positions_.find(second);
+        if (found == positions_.end() || found == positions_.begin() || second == positions_.rbegin()->first)
+            return std::nullopt;
+        return found->second;
+    }
     // The latest known point at or before the byte. REQUIRES: the segment has that byte.
     Point before(std::int64_t position) const {
         const auto later = std::ranges::find_if(positions_, [position](auto& one) { return one.second > position; });
@@ -63,4 +72,4 @@ private:
     std::map<std::int64_t, std::int64_t> positions_;  // by second; they never fall
 };
 
-}  // namespace millrace::kafka::topic_service
+}  // namespace millrace::server
