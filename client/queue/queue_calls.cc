@@ -33,7 +33,8 @@ Task<Result<QueueReply>> call_queue(ClientCore& client, GroupName group, QueueRe
         std::string{proto::kKafkaQueuesMethod}, request.SerializeAsString(),
         timeouts.value_or(CallTimeouts{client.timeouts.connect, kQueueReplyLimit}));
     if (!answer && answer.error().is(ErrorCode::kUnsupported))
-        co_return Error{ErrorCode::kNotFound, "the server has no share groups: its kafka-port is off, or it is older"};
+        co_return Error{ErrorCode::kNotFound,
+                        "the server runs no share groups; upgrade it, and start it with 'millrace node'"};
     if (!answer) co_return answer.error();
     QueueReply reply;
     if (!reply.ParseFromString(answer->body)) co_return malformed_queue_reply();

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The path of the call that a node with a Kafka port adds to its controller's port (docs/formats/kafka-groups.md).
+// The path of the call that a server with a store adds to its controller's port (docs/formats/kafka-groups.md).
 // It has no row in methods.h, because its handler checks the permissions itself. Constants; any thread.
 #pragma once
 

@@ -39,7 +39,7 @@ struct StoreShared {
     RecentKeys writers_refused_by_topics;      // each with its segment
     std::atomic<std::size_t> large_merges{0};  // that strangers are sending
 
-    StepServer transaction_steps;  // null without a Kafka port
+    StepServer transaction_steps;  // null in a process without a controller
 };
 
 struct SessionShared {

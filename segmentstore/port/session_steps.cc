@@ -24,7 +24,7 @@ Session::Next Session::admit_steps(ByteView payload) {
     if (!shared_.store->transaction_steps || gate_.inside() >= kMarkersMax) {
         const char* const why = shared_.store->transaction_steps
                                     ? "too many steps of Kafka's transactions wait; try again"
-                                    : "this node has no Kafka port; start it with --kafka-port";
+                                    : "this process runs no Kafka groups; start it with 'millrace node'";
         send_message(error_message(request, "", why, kUnspecifiedError));
         return ok();
     }

@@ -30,8 +30,9 @@ Task<Result<records::KafkaGroups>> ask_kafka_groups_once(client::ControllerClien
                                                                request.SerializeAsString(), timeouts);
     if (!answer && answer.error().is(ErrorCode::kUnsupported)) {
         if (lists) co_return reply;
-        co_return Error{ErrorCode::kNotFound,
-                        "the server has no Kafka groups or transactions, because its kafka-port is off"};
+        co_return Error{
+            ErrorCode::kNotFound,
+            "the server runs no share groups or Kafka groups; upgrade it, and start it with 'millrace node'"};
     }
     if (!answer) co_return answer.error();
     if (reply.ParseFromString(answer->body) &&

@@ -11,7 +11,7 @@
 
 namespace millrace::server {
 
-// A server without a Kafka port has no groups: a list is then empty, and any other request fails with kNotFound.
+// A controller without a store has no groups: a list is then empty, and any other request fails with kNotFound.
 // Thread rule: the client's executor.
 Task<Result<records::KafkaGroups>> ask_kafka_groups(client::ControllerClient& controller,
                                                     records::KafkaGroupsRequest request);

@@ -20,6 +20,7 @@ constexpr std::chrono::seconds kTransactionWaitLimit{5};
 std::shared_ptr<groups::Coordinator> coordinator_of(Loop& loop, const ContainerHandle& container) {
     std::shared_ptr<groups::Coordinator>& slot = loop.coordinators[container->id()];
     if (!slot) {
+        loop.shared.has_coordinators = true;
         const Options& options = loop.shared.options;
         slot = groups::Coordinator::start(
             loop.runtime, container, loop.shard.credits(), loop.shared.group_budget,

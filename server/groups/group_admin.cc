@@ -47,6 +47,14 @@ void hide_unreadable_parts(const Caller& caller, records::KafkaTransaction& tran
          [&](const std::string& id) { return caller.may(Permission::kRead, group_resource(transaction.scope(), id)); });
 }
 
+std::string why_no_groups(const ClusterMap& cluster, std::uint32_t container) {
+    const std::string name = "container " + std::to_string(container);
+    if (container >= cluster.servers.size() || cluster.servers[container] == kNoBroker)
+        return "no node serves " + name + " and its groups now; try again";
+    return "node " + std::to_string(cluster.servers[container]) + " serves " + name +
+           ", but runs no share groups or Kafka groups; upgrade it, and start it with 'millrace node'";
+}
+
 }  // namespace
 
 Error refuse_group_call(const Caller& caller, const std::string& resource, std::string why) {
@@ -92,7 +100,7 @@ Task<Result<std::string>> GroupAdmin::handle(rpc::Request call) {
                        : lists                                          ? &GroupAdmin::list
                                                                         : &GroupAdmin::serve_group;
     auto answer = co_await (is_internal ? local_.answer(request) : (this->*serve)(caller, request));
-    // Clients take that code for a server without a Kafka port.
+    // Clients take that code for a server that runs no groups.
     if (!answer && answer.error().is(ErrorCode::kUnsupported))
         co_return Error{ErrorCode::kFailedPrecondition, answer.error().detail()};
     MR_CO_TRY(records::KafkaGroups reply, std::move(answer));
@@ -129,8 +137,8 @@ GroupAdmin::Answer GroupAdmin::ask_owner(Request request) {
                                                          static_cast<std::uint32_t>(cluster.servers.size()));
     if (const ClusterMap::Node* const node = cluster.server_of(place.number()))
         co_return co_await ask_node(cluster, *node, std::move(request));
-    co_return Error{ErrorCode::kUnavailable, "no node with a Kafka port serves container " + to_string(place) +
-                                                 ", which has the Kafka group; try again"};
+    co_return Error{cluster.lacks_groups(place.number()) ? ErrorCode::kFailedPrecondition : ErrorCode::kUnavailable,
+                    why_no_groups(cluster, place.number())};
 }
 
 Task<records::KafkaGroups> GroupAdmin::ask_all(Request request) {
@@ -148,8 +156,9 @@ Task<records::KafkaGroups> GroupAdmin::ask_all(Request request) {
     };
     (void)co_await for_each_at_once(shared_.main.executor, cluster.nodes.size(), ask);
     for (std::uint32_t container = 0; container < cluster.servers.size() && all.troubles().empty(); ++container) {
-        if (cluster.server_of(container) == nullptr)
-            all.add_troubles("no node with a Kafka port serves container " + std::to_string(container) + " now");
+        // Every list of reader groups comes here too, and a cluster that uses no other groups needs no warning.
+        const bool is_unused = server::is_paged(request) && all.groups().empty() && cluster.lacks_groups(container);
+        if (cluster.server_of(container) == nullptr && !is_unused) all.add_troubles(why_no_groups(cluster, container));
     }
     co_return all;
 }

@@ -399,9 +399,12 @@ Task<std::string> LocalGroups::find_damage() {
 Task<void> LocalGroups::sweep() {
     Clock& clock = shared_.main.clock;
     std::set<Orphan> suspects;
+    bool has_published = false;
     for (std::chrono::nanoseconds pause = kSweepEvery; !gate_.closed();) {
         co_await closing_.wait_until(clock, clock.now() + pause);
         if (gate_.closed()) co_return;
+        // A sweep wakes every loop, which a server without groups and queues need not pay for.
+        if (std::exchange(has_published, true) && !shared_.has_coordinators) continue;
         const MonotonicTime began = clock.now();
         std::set<Orphan> orphans;
         co_await queues_->sweep();

@@ -65,7 +65,7 @@ Task<void> TopicEnds::load(Deadline deadline) {
             const std::uint32_t container = partition.container.number();
             const ClusterMap::Node* const node = cluster.server_of(container);
             if (node == nullptr) {
-                // Its node has no Kafka port.
+                // Its node runs no groups.
                 if (container < cluster.servers.size() && cluster.servers[container] != kNoBroker)
                     described.insert(key);
                 continue;

@@ -38,7 +38,7 @@ Deadline Exchange::deadline_of(std::int32_t timeout_ms) const {
 }
 
 Task<ClusterMap> Exchange::cluster() const {
-    ClusterMap map = co_await shared().control.cluster();
+    ClusterMap map = (co_await shared().control.cluster()).for_kafka_clients();
     if (home_.listener.empty()) co_return map;
     for (ClusterMap::Node& node : std::exchange(map.nodes, {})) {
         if (const auto found = node.listeners.find(home_.listener); found != node.listeners.end()) {

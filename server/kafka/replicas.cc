@@ -92,7 +92,7 @@ Task<AlterPartitionReassignmentsResponse> serve(Exchange& exchange, AlterPartiti
     if (!co_await exchange.reserve(count * kOutcomeBytes)) co_return response;
     const Deadline deadline = exchange.deadline_of(request.timeout_ms);
     co_await exchange.shared().topics.refresh();
-    const Replicas replicas{co_await exchange.shared().control.cluster()};
+    const Replicas replicas{(co_await exchange.shared().control.cluster()).for_kafka_clients()};
     for (const auto& topic : request.topics) {
         const Failure failure = co_await reassign(exchange, replicas, topic, deadline);
         const Code code = exchange.note(failure);
@@ -114,7 +114,7 @@ Task<ElectLeadersResponse> serve(Exchange& exchange, ElectLeadersRequest request
     ElectLeadersResponse response;
     if (!request.topic_partitions) co_return response;
     co_await exchange.shared().topics.refresh();
-    const Replicas replicas{co_await exchange.shared().control.cluster()};
+    const Replicas replicas{(co_await exchange.shared().control.cluster()).for_kafka_clients()};
     for (const TopicPartitions& topic : *request.topic_partitions) {
         const FoundTopic found = co_await exchange.find_topic(topic.topic, Permission::kRead);
         response.replica_election_results.push_back({topic.topic});

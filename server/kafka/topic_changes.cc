@@ -143,7 +143,7 @@ Task<Failure> add_partitions(Exchange& exchange, const CreatePartitionsRequest::
     if (asked.assignments && std::ssize(*asked.assignments) != added)
         co_return Failure{Code::kInvalidReplicaAssignment, "give one assignment for each new partition, or none"};
     if (asked.assignments) {
-        const Replicas replicas{co_await exchange.shared().control.cluster()};
+        const Replicas replicas{(co_await exchange.shared().control.cluster()).for_kafka_clients()};
         const auto factor = static_cast<std::size_t>(replicas.factor(found.topic->replicas));
         for (const auto& assignment : *asked.assignments) {
             if (Failure failure = replicas.check(assignment.broker_ids, factor)) co_return failure;
@@ -256,7 +256,7 @@ Task<Failure> set_replication_factor(Exchange& exchange, const Topic& topic, std
 Task<CreateTopicsResponse> serve(Exchange& exchange, CreateTopicsRequest request) {
     const Deadline deadline = exchange.deadline_of(request.timeout_ms);
     auto counts = count_names(request.topics, &CreateTopicsRequest::Topic::name);
-    const Replicas replicas{co_await exchange.shared().control.cluster()};
+    const Replicas replicas{(co_await exchange.shared().control.cluster()).for_kafka_clients()};
     CreateTopicsResponse response;
     for (const auto& topic : request.topics) {
         const std::size_t count = std::exchange(counts[topic.name], 0);

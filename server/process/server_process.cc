@@ -198,7 +198,7 @@ void ServerProcess::start_sampler() {
 Task<Result<void>> ServerProcess::start_pages() {
     const auto health = [this]() -> const telemetry::Health& {
         assembly_->update_health();
-        if (kafka_) health_.degraded("Kafka's groups", kafka_->trouble());
+        if (broker_) health_.degraded("Kafka's groups", broker_->trouble());
         return health_;
     };
     const auto metrics = [] {
@@ -278,18 +278,19 @@ Result<segmentstore::SegmentStoreOptions> ServerProcess::complete(segmentstore::
     options = security_.protect(std::move(options));
     measure(options.table_engine);
     MR_TRY(options.loops, loops_.start(runtime_, settings_, has_bookie));
+    if (!assembly_->has_controller()) return options;
+    options.ports.front() = broker_.emplace(runtime_, broker_options()).data_port(options.ports.front().listen);
+    local_calls_.add(std::string{proto::kKafkaGroupsMethod}, broker_->group_calls());
+    local_calls_.add(std::string{proto::kKafkaQueuesMethod}, broker_->queue_calls());
     if (const auto port = settings_.kafka.listening_port()) {
-        options.ports.push_back(kafka_.emplace(runtime_, kafka_options()).kafka_port({*settings_.bind, *port}));
+        options.ports.push_back(broker_->kafka_port({*settings_.bind, *port}));
         for (const KafkaListener& listener : settings_.kafka.further_listeners())
-            options.ports.push_back(kafka_->kafka_port({*settings_.bind, listener.port}, listener.name));
-        options.ports.front() = kafka_->data_port(options.ports.front().listen);
-        local_calls_.add(std::string{proto::kKafkaGroupsMethod}, kafka_->group_calls());
-        local_calls_.add(std::string{proto::kKafkaQueuesMethod}, kafka_->queue_calls());
+            options.ports.push_back(broker_->kafka_port({*settings_.bind, listener.port}, listener.name));
     }
     return options;
 }
 
-kafka::topic_service::Options ServerProcess::kafka_options() {
+kafka::topic_service::Options ServerProcess::broker_options() {
     const KafkaSettings& settings = settings_.kafka;
     auth::AuthService* const auth = security_.auth();
     // These calls stay in the process, so the name stands for the certificate that a node would show.
@@ -321,7 +322,7 @@ kafka::topic_service::Options ServerProcess::kafka_options() {
 }
 
 Error ServerProcess::store_error(Error error) const {
-    if (!kafka_ || !error.is(ErrorCode::kInUse))
+    if (!settings_.kafka.listening_port() || !error.is(ErrorCode::kInUse))
         return port_error("segment store", settings_.segmentstore_port, std::move(error));
     for (const KafkaListener& listener : settings_.kafka.further_listeners()) {
         if (error.detail().find(":" + std::to_string(listener.port) + ":") != std::string::npos)
@@ -332,7 +333,7 @@ Error ServerProcess::store_error(Error error) const {
 }
 
 std::optional<Endpoint> ServerProcess::announce_kafka(const segmentstore::SegmentStore& store) {
-    if (!kafka_) return std::nullopt;
+    if (!settings_.kafka.listening_port()) return std::nullopt;
     kafka_address_ = settings_.kafka.advertised({security_.host_for_clients(), store.local_of(1).port});
     std::string addresses = kafka_address_->to_string();
     for (const auto& [name, address] : kafka_listeners()) addresses += " or " + address.to_string() + " (" + name + ")";
@@ -405,7 +406,7 @@ Task<void> ServerProcess::stop() {
     if (sampler_) sampler_->stop();
     co_await assembly_->close();
     if (sampler_) co_await sampler_->close();
-    if (kafka_) co_await kafka_->close();
+    if (broker_) co_await broker_->close();
     if (second_http_) co_await second_http_->close();
     if (http_) co_await http_->close();
     co_await security_.close();

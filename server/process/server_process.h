@@ -53,7 +53,9 @@ public:
     virtual std::size_t controllers() const { return 1; }
     // See rest::SamplerOptions.
     virtual Task<bool> groups_may_have_changed() { co_return true; }
-    // The Kafka port calls this, perhaps before the parts have started.
+    // Groups and queues need a controller beside the store.
+    virtual bool has_controller() const = 0;
+    // They and the Kafka port call this, perhaps before the parts have started.
     virtual kafka::topic_service::ClusterMap kafka_cluster() const = 0;
 };
 
@@ -75,8 +77,8 @@ public:
     // Starts security, and serves health, metrics, the REST API and the console. Call it before any slow step, so that
     // health checks get an answer meanwhile.
     Task<Result<void>> open_http();
-    // Starts the other event loops, and adds them, the protection and the Kafka port to the options. Call it at most
-    // once.
+    // Starts the other event loops, and adds them, the protection, the groups, the queues and the Kafka port to the
+    // options. Call it at most once.
     Result<segmentstore::SegmentStoreOptions> complete(segmentstore::SegmentStoreOptions options,
                                                        bool has_bookie = false);
     // Describes a failed start of the segment store, and names the settings if one of its ports is in use.
@@ -121,7 +123,7 @@ private:
     Task<void> end_on_signal();
     void start_sampler();
     Task<Result<void>> start_pages();
-    kafka::topic_service::Options kafka_options();
+    kafka::topic_service::Options broker_options();
     void log_browser_address(bool has_controller) const;
     Task<void> stop();
 
@@ -141,7 +143,7 @@ private:
     std::unique_ptr<DirectoryLock> lock_;
     std::unique_ptr<telemetry::HttpServer> http_;
     std::unique_ptr<telemetry::HttpServer> second_http_;  // the same pages on a port that browsers allow; may be null
-    std::optional<kafka::Broker> kafka_;
+    std::optional<kafka::Broker> broker_;
     std::optional<Endpoint> kafka_address_;
     std::unique_ptr<Assembly> assembly_;
     Signal stopping_;

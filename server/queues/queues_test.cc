@@ -388,6 +388,17 @@ TEST_F(KafkaQueues, ShareTheirMemory) {
     EXPECT_LT(metrics.memory.value(), 3 << 20);
 }
 
+TEST_F(KafkaQueues, NameANodeThatCannotRunThemAndStaySilentInLists) {
+    options_.cluster = [] { return topic_service::ClusterMap{"test", 7, {{7}}, std::vector(kContainers, 8)}; };
+    start();
+    const Error refused = call_controller(group_call(GroupCall::CREATE_SHARE)).error();
+    EXPECT_EQ(refused.code(), ErrorCode::kFailedPrecondition);
+    EXPECT_THAT(refused.detail(), ::testing::HasSubstr("node 8 serves"));
+    records::KafkaGroups list;
+    ASSERT_TRUE(list.ParseFromString(call_controller(group_call(GroupCall::LIST)).value()));
+    EXPECT_THAT(list.troubles(), IsEmpty());
+}
+
 TEST_F(KafkaQueues, NeedReadOnTheTopic) {
     set_users({"ann:prn::*,READ_UPDATE", "bob:prn::/scope:kafka/reader-group:g,READ_UPDATE"});
     start();

@@ -91,7 +91,8 @@ struct KafkaSettings {
         owner,
         "kafka-memory-bytes",
         {512 << 20},
-        "Memory for fetched records, expanded batches, large requests and consumer groups",
+        "Memory for queues, consumer groups, fetched records, expanded batches and large requests; "
+        "without kafka-port, a quarter of the default",
         {.min = config::ByteSize{32 << 20}, .max = config::ByteSize{64ull << 30}}};
 
     // REQUIRES for all of these: loaded.

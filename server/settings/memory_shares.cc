@@ -38,6 +38,8 @@ std::vector<Pool> pools_of(const ServerSettings& s) {
     const auto has = [&s](const config::SettingBase& setting) { return s.find(setting.name()) != nullptr; };
     const bool has_store = has(s.cache);
     const bool has_api = s.http_api->word == "on";
+    // Without the port, only queues use its pool.
+    const bool has_kafka = s.kafka.listening_port().has_value();
     // clang-format off
     std::vector<Pool> pools{
         {.name = "cache", .share = &Shares::cache, .is_used = has_store, .setting = &s.cache,
@@ -63,8 +65,9 @@ std::vector<Pool> pools_of(const ServerSettings& s) {
          .usual = mebibytes(64), .least = mebibytes(16)},
         {.name = "uploads", .share = &Shares::uploads, .is_used = has_store && s.storage_root().starts_with("s3://"),
          .usual = mebibytes(128), .least = mebibytes(24)},
-        {.name = "kafka", .share = &Shares::kafka, .is_used = s.kafka.listening_port().has_value(),
-         .setting = &s.kafka.memory, .least = mebibytes(32), .weight = 3},
+        {.name = "kafka", .share = &Shares::kafka, .is_used = has_store, .setting = &s.kafka.memory,
+         .usual = s.kafka.memory->bytes / (has_kafka || s.kafka.memory.given() ? 1 : 4),
+         .least = mebibytes(has_kafka ? 32 : 8), .weight = has_kafka ? 3u : 1u},
     };
     // clang-format on
     std::erase_if(pools, [](const Pool& pool) { return !pool.is_used; });

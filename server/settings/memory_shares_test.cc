@@ -40,7 +40,8 @@ TEST_F(MemorySharesTest, AreTheDefaultsUnlessAControlGroupIsTooSmall) {
         EXPECT_EQ(shares.received, 512 * kMiB);
         EXPECT_EQ(shares.http, 512 * kMiB);
         EXPECT_EQ(shares.followers / MemoryShares::kFollowerBytes, 10'000u);
-        EXPECT_EQ(shares.kafka + shares.bookie + shares.uploads, 0u);
+        EXPECT_EQ(shares.kafka, 128 * kMiB);
+        EXPECT_EQ(shares.bookie + shares.uploads, 0u);
     }
     EXPECT_EQ(logged_under(group_of(4096)), "");
     EXPECT_THAT(logged_under(small_machine), HasSubstr("the settings allow more memory"));

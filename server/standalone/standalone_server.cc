@@ -44,6 +44,7 @@ public:
     Endpoint address_inside(const Endpoint& store) const override {
         return {settings_.binds_all_addresses() ? "127.0.0.1" : *settings_.bind, store.port};
     }
+    bool has_controller() const override { return parts_ == ServerParts::kAll; }
     kafka::topic_service::ClusterMap kafka_cluster() const override { return kafka_cluster_; }
 
 private:
@@ -149,15 +150,15 @@ cluster::ChoreStep StandaloneServer::begin_chore(cluster::Chore chore) {
     };
 }
 
-// Kafka's clients see a cluster of one node, which takes its id from the journal.
+// Groups, queues and Kafka's clients see a cluster of one node, which takes its id from the journal.
 Task<Result<void>> StandaloneServer::announce_kafka() {
     constexpr std::int32_t kNode = 1;
-    const std::optional<Endpoint> address = process_.announce_kafka(*store_);
-    if (!address) co_return ok();
+    if (!has_controller()) co_return ok();
+    const Endpoint address = process_.announce_kafka(*store_).value_or(Endpoint{});
     MR_CO_TRY(const auto format, co_await segmentstore::read_store_format(runtime_, settings_.data_dir->text));
     kafka_cluster_ = {.id = to_hex(format.journal.value()),
                       .self = kNode,
-                      .nodes = {{.id = kNode, .address = *address, .listeners = process_.kafka_listeners()}},
+                      .nodes = {{.id = kNode, .address = address, .listeners = process_.kafka_listeners()}},
                       .servers = std::vector(format.containers, kNode)};
     co_return ok();
 }

@@ -3,6 +3,7 @@
 // A process gives these options to its groups, its queues and its Kafka port. They call the functions on the main loop.
 #pragma once
 
+#include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -10,6 +11,7 @@
 #include <map>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "common/auth/authenticator.h"
@@ -21,11 +23,12 @@ namespace millrace::kafka::topic_service {
 
 inline constexpr std::int32_t kNoBroker = -1;
 
-// The cluster as Kafka's clients see it. It may be stale, because the containers refuse what they do not own.
+// The nodes that run groups and queues, and their containers. It may be stale, because the containers refuse what they
+// do not own.
 struct ClusterMap {
     struct Node {
         std::int32_t id = kNoBroker;
-        Endpoint address;
+        Endpoint address{};                           // of its Kafka port; the port is 0 if it has none
         std::string zone{};                           // empty: none
         Endpoint controller{};                        // as other nodes reach it
         Endpoint data{};                              // likewise
@@ -33,7 +36,7 @@ struct ClusterMap {
         std::map<std::string, Endpoint> listeners{};  // further addresses, by name
     };
 
-    // Null unless the node has a Kafka port and serves the container.
+    // Null unless one of `nodes` serves the container.
     const Node* server_of(std::uint32_t container) const {
         for (const Node& node : nodes) {
             if (container < servers.size() && node.id == servers[container]) return &node;
@@ -41,9 +44,21 @@ struct ClusterMap {
         return nullptr;
     }
 
+    // The cluster as Kafka's clients see it: without the nodes that have no Kafka port.
+    ClusterMap for_kafka_clients() && {
+        std::erase_if(nodes, [](const Node& node) { return node.address.port == 0; });
+        return std::move(*this);
+    }
+    // Whether the container's node runs no groups, in a cluster without any Kafka port. Such a cluster may never have
+    // had a group, so this is no passing fault.
+    bool lacks_groups(std::uint32_t container) const {
+        return container < servers.size() && servers[container] != kNoBroker && server_of(container) == nullptr &&
+               std::ranges::all_of(nodes, [](const Node& node) { return node.address.port == 0; });
+    }
+
     std::string id;
     std::int32_t self = kNoBroker;
-    std::vector<Node> nodes{};            // those with a Kafka port
+    std::vector<Node> nodes{};            // each has a controller and a store
     std::vector<std::int32_t> servers{};  // the node of each container
     std::vector<std::int32_t> absent{};   // the nodes that are down, and that the cluster expects back
     std::int32_t copies = 1;              // of each entry of a log

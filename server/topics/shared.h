@@ -3,6 +3,7 @@
 // The state that the groups, the queues and the Kafka port share: in the whole process, and on each event loop.
 #pragma once
 
+#include <atomic>
 #include <cstddef>
 #include <functional>
 #include <map>
@@ -49,7 +50,8 @@ struct Shared {
     MemoryBudget cached_memory{options.memory_bytes / 8};
     MemoryBudget read_back_memory{options.memory_bytes / 6};
     groups::Budget group_budget{options.memory_bytes / 3};
-    std::vector<Loop*> loops;  // by number; the store owns them; fixed before the first request
+    std::atomic<bool> has_coordinators{false};  // some loop has started one
+    std::vector<Loop*> loops;                   // by number; the store owns them; fixed before the first request
 };
 
 // Reads the partitions of one event loop's containers, and holds the coordinators of those containers.

@@ -42,7 +42,7 @@ def operations(text, strict=True):
 
 
 OPERATIONS = operations(OPENAPI.read_text())
-# These need a Kafka port, so tests/system/kafka/groups_test.py covers them and their permissions.
+# These need topics, so tests/system/kafka covers them and their permissions.
 KAFKA_OPERATIONS = {name for name, each in OPERATIONS.items() if "kafka-groups" in each.path}
 # Likewise tests/system/kafka/transactions_test.py.
 KAFKA_TRANSACTION_OPERATIONS = {name for name, each in OPERATIONS.items() if "kafka-transactions" in each.path}

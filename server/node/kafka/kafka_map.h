@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Turns a node's view of its cluster into the map that Kafka's clients get. Pure; any thread.
+// Turns a node's view of its cluster into the map for groups, queues and Kafka's clients. Pure; any thread.
 #pragma once
 
 #include <string>

@@ -91,6 +91,7 @@ public:
     std::size_t controllers() const override;
     Task<bool> groups_may_have_changed() override;
     Endpoint address_inside(const Endpoint& store) const override;
+    bool has_controller() const override { return settings_.is_controller; }
     kafka::topic_service::ClusterMap kafka_cluster() const override;
 
 private:

@@ -18,9 +18,9 @@ from unittest import mock
 from lib import ROOT, tiers
 from lib.bookies import new_address
 from lib.frame_proxy import FrameProxy
-from lib.harness import MILLRACE, THREE_LOOPS, Result, run, wait_for
-from lib.kafka import Program, output_of
-from lib.nodes import needs_zookeeper
+from lib.harness import MILLRACE, THREE_LOOPS, Result, Server, run, wait_for
+from lib.kafka import KAFKA_PORT, Program, kcat, output_of
+from lib.nodes import Nodes, needs_zookeeper
 from lib.queues import QueueCase
 from lib.rest_client import Rest
 from lib.secure import Secrets
@@ -32,7 +32,11 @@ GROUP = {"scope": "kafka", "id": "g_1"}
 
 class WorkersCase(QueueCase):
     def start(self, *options: str, partitions: int = 1) -> None:
-        self.node = self.kafka_server(*THREE_LOOPS)
+        """Starts a server without a Kafka port."""
+        self.node = Server(self.path("data"), *(self.secrets.options if self.secrets else ()), *THREE_LOOPS)
+        self.node.secrets = self.secrets
+        self.addCleanup(self.node.close)
+        self.controller = self.node.start().controller
         self.rest = Rest(self.node.http)
         self.create_topic("jobs", partitions)
         self.create_queue("g_1", "--order", "key", "--dead-letters", "failed", *NO_PAUSE, *(options or LONG_LOCKS))
@@ -158,6 +162,39 @@ class HttpTest(WorkersCase):
             self.assertTrue(base64.b64decode(record["data"]) == value)
             self.rest = Rest(nodes[number].http)
             self.assertEqual((record["deliveries"], self.settle("release", record)), (number, "done"))
+
+    @tiers.second
+    @needs_zookeeper
+    def test_a_cluster_in_which_only_one_node_has_a_kafka_port(self) -> None:
+        nodes = Nodes(self.path("cluster"), "--containers", "3", "--rebalance-after-seconds", "1")
+        self.addCleanup(nodes.close)
+        nodes.add(1, "--kafka-port", str(KAFKA_PORT))
+        self.controller = nodes.start()[2].controller
+        self.create_topic("jobs", 12)
+        self.create_queue("g_1", "--dead-letters", "failed", *NO_PAUSE, *LONG_LOCKS)
+        lines = [f"k{number} job" for number in range(100)]
+        self.write(*lines)
+        self.assertIn(b" 1 brokers:", kcat(f"{nodes.hosts[1]}:{KAFKA_PORT}", "-L"))
+
+        for number, verdict in ((1, "accept"), (2, "accept"), (3, "reject")):
+            self.rest = Rest(nodes[number].http)
+            self.rest("resetKafkaGroup", {"to": "head"}, scope="kafka", group="g_1")
+            self.assertEqual(self.cli("group", "list", "kafka", "--kafka"), b"g_1\n")
+            records: list[dict[str, Any]] = []
+            while len(records) < len(lines):
+                records += self.take(100)
+            self.assertCountEqual([one["text"] for one in records], lines)
+            receipts = [one["receipt"] for one in records]
+            self.assertCountEqual(self.rest("settleRecords", {verdict: receipts}, **GROUP)["done"], receipts)
+        self.wait_for_queue("g_1", waiting=0, locked=0, dying=0, dead=len(lines))
+        self.assertCountEqual(self.cli("read", "kafka/failed").decode().splitlines(), lines)
+
+        def dead() -> float:
+            return sum(nodes.metric(number, "millrace_groups_dead_records") for number in (1, 2, 3))
+
+        wait_for(lambda: dead() == len(lines), "the metric of the dead records")
+        self.cli("group", "delete", "kafka/g_1", "--kafka")
+        self.assertEqual(self.cli("group", "list", "kafka", "--kafka"), b"")
 
 
 @tiers.second
@@ -330,7 +367,7 @@ class PageTest(QueueCase):
         page = (ROOT / "docs/use/queues.md").read_text().replace("127.0.0.1", host)
         server, script = "".join(re.findall(r"```sh\n(.*?)```", page, re.DOTALL)).split(" &\n", 1)
         variables = os.environ | {"PATH": f"{Path(MILLRACE).resolve().parent}:{os.environ['PATH']}"}
-        self.program("server", ["sh", "-c", f"exec {server} --bind {host}"], env=variables)
+        self.program("server", ["sh", "-c", f"exec {server} --kafka-port 9092 --bind {host}"], env=variables)
         variables["MILLRACE_CONTROLLER"] = f"{host}:9090"
         said = output_of(["bash", "-e", "-o", "pipefail", "-c", script], cwd=self.directory, env=variables).decode()
         self.assertRegex(said, r"(?s)mail to ann: ann ordered\n.*mail to ann: ann paid\n")

@@ -95,7 +95,7 @@ class FilesTest(SystemTest):
 @needs_zookeeper
 class ServersTest(SecureTest):
     # The metrics that each job lacks. The standalone server uses S3 and an audit log, and the cluster neither.
-    # Neither has a Kafka port.
+    # Neither has a Kafka group or a queue.
     OF_KAFKA = ("millrace_groups_lag_records", "millrace_groups_oldest_record_seconds", "millrace_queues_")
     LACKS = (
         ("millrace-one", ("millrace_cluster_", "millrace_bookie_", *OF_KAFKA)),
