@@ -82,6 +82,7 @@ private:
         bool must_step = false;  // for those, or to close the session
         Failure acknowledged{};
         Taken taken{};
+        Bytes records{};  // uncompressed batches with exactly the taken records
         std::shared_ptr<std::vector<Taken::Range>> unsent{};
         // Set between a step and its sync, which both run on the queue's loop.
         QueueHandle queue{};
@@ -376,14 +377,22 @@ void Sharing::take(Loop& loop, Part& part) {
     // The later partitions wait too, or they could starve one with a prelude.
     needs_fresh_topics_ |= !has_fresh_topics_ && part.queue->is_in_prelude();
     if (needs_fresh_topics_) return;
+    const auto encode = [&part](const groups::Window::Slots& slots, std::size_t bytes) {
+        ByteBuffer batches;
+        batches.reserve(bytes);
+        groups::Window::write(slots, batches);
+        part.records = Bytes{std::move(batches)};
+        return part.records.size();
+    };
     bool is_alone = false;
-    part.taken =
-        part.queue->take({holder_, session_.number, records_left_, bytes_max_ - bytes_, bytes_ == 0}, &is_alone);
+    part.records = {};
+    part.taken = part.queue->take({holder_, session_.number, records_left_, bytes_max_ - bytes_, bytes_ == 0}, encode,
+                                  &is_alone);
     for (const Taken::Range& range : part.taken.ranges)
         records_left_ -= static_cast<std::size_t>(range.last - range.first + 1);
     if (is_alone) records_left_ = 0;
     if (!part.taken.ranges.empty()) part.wanted->has_given_records = true;
-    bytes_ += part.taken.batches.size();
+    bytes_ += part.records.size();
     if (part.taken.ranges.empty() || parts_.size() == 1) return;
     part.unsent = std::make_shared<std::vector<Taken::Range>>(part.taken.ranges);
     renew_unsent(loop, part.queue, holder_, part.unsent);
@@ -450,6 +459,7 @@ void Sharing::fail(Part& part, Failure failure) {
     if (failure.code == Code::kGroupIdNotFound) failure.code = Code::kUnknownTopicOrPartition;
     if (std::exchange(part.must_step, false) && (!part.batches.empty() || !is_fetch_)) part.acknowledged = failure;
     part.taken = {std::move(failure)};
+    part.records = {};
     has_failure_ = true;
 }
 
@@ -475,7 +485,7 @@ ShareFetchResponse Sharing::reply() {
         if (part.taken.ranges.empty()) continue;
         for (const Taken::Range& range : part.taken.ranges)
             partition.acquired_records.push_back({range.first, range.last, range.deliveries});
-        partition.records.parts = {std::move(part.taken.batches)};
+        partition.records.parts = {std::move(part.records)};
         exchange_.keep(std::move(part.taken.grant));
     }
     if (bytes_ > 0) session_.served_at = exchange_.clock().now();

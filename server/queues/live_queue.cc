@@ -330,7 +330,7 @@ groups::Window::Slots LiveQueue::choose(const TakeRequest& request) {
     return {};
 }
 
-Taken LiveQueue::take(const TakeRequest& request, bool* is_alone) {
+Taken LiveQueue::take(const TakeRequest& request, const EncodeRecords& encode, bool* is_alone) {
     Taken taken{.lock = settings().lock};
     const groups::Window::Slots slots = choose(request);
     if (slots.empty()) return taken;
@@ -340,16 +340,13 @@ Taken LiveQueue::take(const TakeRequest& request, bool* is_alone) {
     if (!(taken.grant = budget.try_take(std::min(bytes, budget.bytes_max())))) {
         if (!request.begins_reply) return taken;
         if (bytes > kFreeBytes && slots.size() > 1)
-            return take({request.holder, request.session, slots.size() / 2, request.bytes_max}, is_alone);
+            return take({request.holder, request.session, slots.size() / 2, request.bytes_max}, encode, is_alone);
         if (bytes > kFreeBytes) {
             held_until_ = now() + kMemoryPause;
             return taken;
         }
     }
-    ByteBuffer batches;
-    batches.reserve(bytes);
-    groups::Window::write(slots, batches);
-    taken.batches = Bytes{std::move(batches)};
+    container_->count_served(partition().name, encode(slots, bytes));
     if (is_alone != nullptr) *is_alone = slots.front()->travels_alone();
     if (slots.front()->state == groups::RecordState::kLocked) {
         std::erase_if(sessions_.at(request.holder).owed, [&](std::int64_t offset) {
@@ -360,7 +357,6 @@ Taken LiveQueue::take(const TakeRequest& request, bool* is_alone) {
         taken.ranges.push_back({range.first, range.end - 1, range.mark.deliveries});
     promised_ -= std::min(promised_, slots.size());
     service_.metrics.delivered.add(slots.size());
-    container_->count_served(partition().name, taken.batches.size());
     return taken;
 }
 

@@ -112,7 +112,7 @@ public:
     Task<Failure> sync(Subrequest& subrequest, Deadline deadline, container::Dependency on, Holder holder,
                        const Taken& taken);
     // Only a step may call these two. Sets `is_alone` if the reply must have no other record.
-    Taken take(const TakeRequest& request, bool* is_alone = nullptr);
+    Taken take(const TakeRequest& request, const EncodeRecords& encode, bool* is_alone = nullptr);
     std::int64_t settle(Holder holder, std::int64_t first, std::int64_t end, Outcome outcome);
 
     // Counts the session as one of the queue's workers. Returns whether take() may have records for it. A new session

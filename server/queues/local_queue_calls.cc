@@ -34,25 +34,27 @@ std::string work_frame(Record record) {
     return std::string{as_text(head)}.append(text(record.value).value_or(""));
 }
 
-void add_taken_records(const QueueName& name, Holder holder, const Taken& taken, records::QueueReply& reply) {
+std::size_t add_records(const QueueName& name, Holder holder, const groups::Window::Slots& slots,
+                        records::QueueReply& reply) {
+    std::size_t bytes = 0;
+    for (const groups::Window::Slot* const slot : slots) {
+        records::QueueReply::Record& one = *reply.add_records();
+        one.set_topic(name.topic->name);
+        one.set_partition(name.index);
+        one.set_offset(slot->offset);
+        one.set_receipt(Receipt{name.topic->name, name.index, slot->offset, holder}.to_string());
+        one.set_frame(work_frame(slot->record()));
+        one.set_size(one.frame().size());
+        bytes += one.size();
+    }
+    return bytes;
+}
+
+void add_locks(const Taken& taken, records::QueueReply& reply) {
     reply.set_lock_ms(taken.lock.count());
-    std::size_t range = 0;
-    for (ByteView rest = taken.batches.view(); !rest.empty();) {
-        const BatchHeader header = read_batch_header(rest).value();
-        RecordWalk walk{header, rest.first(header.size).subspan(kBatchHeaderBytes)};
-        for (Record record; walk.next(record);) {
-            const std::int64_t offset = header.base_offset + record.offset_delta;
-            while (taken.ranges.at(range).last < offset) ++range;
-            records::QueueReply::Record& one = *reply.add_records();
-            one.set_topic(name.topic->name);
-            one.set_partition(name.index);
-            one.set_offset(offset);
-            one.set_deliveries(taken.ranges[range].deliveries);
-            one.set_receipt(Receipt{name.topic->name, name.index, offset, holder}.to_string());
-            one.set_frame(work_frame(record));
-            one.set_size(one.frame().size());
-        }
-        rest = rest.subspan(header.size);
+    for (std::size_t range = 0; records::QueueReply::Record & one : *reply.mutable_records()) {
+        while (taken.ranges.at(range).last < one.offset()) ++range;
+        one.set_deliveries(taken.ranges[range].deliveries);
     }
 }
 
@@ -156,11 +158,17 @@ Task<void> LocalQueueCalls::take(const Request& request, Reply& reply) {
         (void)co_await local_.on_loop(*own.loop, [&](Subrequest& subrequest) -> Task<Failure> {
             for (const QueueName& name : own.names) {
                 if (!reply.records().empty() || deadline.passed(subrequest.clock())) break;
-                taken = co_await take_from_queue(service_, subrequest, name, holder, request.limit(), kWorkBytesMax);
-                if (taken.failure)
+                const auto encode = [&](const groups::Window::Slots& slots, std::size_t) {
+                    return add_records(name, holder, slots, reply);
+                };
+                taken = co_await take_from_queue(service_, subrequest, name, holder, request.limit(), kWorkBytesMax,
+                                                 encode);
+                if (taken.failure) {
+                    reply.clear_records();
                     reply.set_trouble(work_trouble(name, taken.failure));
-                else
-                    add_taken_records(name, holder, taken, reply);
+                } else {
+                    add_locks(taken, reply);
+                }
             }
             co_return Failure{};
         });

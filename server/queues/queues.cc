@@ -69,11 +69,11 @@ Task<std::vector<Readiness>> wait_for_queues(QueueService& service, Subrequest& 
 }
 
 Task<Taken> take_from_queue(QueueService& service, Subrequest& subrequest, QueueName name, Holder holder,
-                            std::size_t records_max, std::size_t bytes_max) {
+                            std::size_t records_max, std::size_t bytes_max, EncodeRecords encode) {
     Taken taken;
     Failure failure =
         co_await step_in_queue(service, subrequest, std::move(name), holder, taken, [&](LiveQueue& queue) {
-            taken = queue.take({holder, 0, subrequest.is_cancelled() ? 0 : records_max, bytes_max});
+            taken = queue.take({holder, 0, subrequest.is_cancelled() ? 0 : records_max, bytes_max}, encode);
         });
     if (failure) co_return Taken{std::move(failure)};
     co_return taken;

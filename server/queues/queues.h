@@ -12,10 +12,12 @@
 
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <span>
 #include <string>
 #include <vector>
 
+#include "segmentstore/groups/window.h"
 #include "server/queues/share_terms.h"
 
 namespace millrace::kafka::queue_service {
@@ -41,11 +43,13 @@ struct Taken {
         std::int16_t deliveries = 0;
     };
     Failure failure{};
-    Bytes batches{};              // uncompressed, with exactly the locked records
-    std::vector<Range> ranges{};  // their offsets, ascending
+    std::vector<Range> ranges{};  // the offsets of the locked records, ascending
     std::chrono::milliseconds lock{0};
-    MemoryBudget::Grant grant{};  // for `batches`
+    MemoryBudget::Grant grant{};  // for the encoded records
 };
+// Copies the records of a take into its port's reply, and returns their size there. `bytes` estimates that size. The
+// records are valid only during the call, and no worker may get them if the take then fails.
+using EncodeRecords = std::function<std::size_t(const groups::Window::Slots& records, std::size_t bytes)>;
 
 struct Settlement {
     // The numbers are Kafka's.
@@ -69,7 +73,7 @@ Task<std::vector<Readiness>> wait_for_queues(QueueService& service, Subrequest& 
 // Locks the oldest ready records, and returns once that is durable. The first may exceed `bytes_max`. It does not wait
 // for new records, and at most a second for stored ones.
 Task<Taken> take_from_queue(QueueService& service, Subrequest& subrequest, QueueName name, Holder holder,
-                            std::size_t records_max, std::size_t bytes_max);
+                            std::size_t records_max, std::size_t bytes_max, EncodeRecords encode);
 
 // Returns once the settlements are durable. After a failure, their results mean nothing.
 Task<Failure> settle_in_queue(QueueService& service, Subrequest& subrequest, QueueName name,
