@@ -52,10 +52,6 @@ AuthService::AuthService(const Runtime& runtime, const AuthOptions& options)
 }
 
 Task<Result<std::unique_ptr<AuthService>>> AuthService::start(Runtime runtime, AuthOptions options) {
-    if (!options.jwt_keys.empty() && !options.jwt_keys.front().file.empty() &&
-        options.authenticator.bearer.audience.empty())
-        co_return Error{ErrorCode::kInvalidArgument,
-                        "jwt-keys-file needs jwt-audience; without it, a token for any other application would log in"};
     std::unique_ptr<AuthService> service{new AuthService{runtime, options}};
     for (FileWatcher& watcher : service->watchers_) {
         auto started = co_await watcher.start();

@@ -117,7 +117,7 @@ protected:
     Runtime runtime = node.runtime();
     TokenAuthority tokens{runtime.clock};
     Provider provider{'p'};
-    Authenticator authenticator{runtime, tokens, {{"issuer", "millrace"}, {"node"}}};
+    Authenticator authenticator{runtime, tokens, {{"issuer", {"millrace"}}, {"node"}}};
     const std::uint64_t hashes_before = PasswordChecker::hashes_counter().value();
     std::string logged;
 };
@@ -355,8 +355,7 @@ TEST_F(Auth, ServiceReloadsFilesAndKeepsTheLastGoodOnes) {
     save("/d/users", "ann::");
     save("/d/jwks", provider.key_set());
     options.jwt_keys = {{"/d/jwks"}};
-    EXPECT_THAT(start().error().detail(), HasSubstr("jwt-audience"));
-    options.authenticator.bearer.audience = "millrace";
+    options.authenticator.bearer.audiences = {"millrace"};
     const std::unique_ptr<AuthService> service = start().value();
     const auto knows = [&](const char* name) {
         world.run_for(2s);
@@ -405,7 +404,7 @@ TEST_F(Auth, TokensOfKubernetesAndKeycloakLogIn) {
         const auto claims = keys.verify(provider.sign(pod + more + "}", header), policy);
         return claims ? claims->subject : "refused";
     };
-    const BearerPolicy by_name{"issuer", "millrace", "preferred_username", true};
+    const BearerPolicy by_name{"issuer", {"millrace"}, "preferred_username", true};
     const std::string ann = R"(,"preferred_username":"ann")";
     EXPECT_EQ(subject(ann + R"(,"typ":"Bearer")", by_name), "ann");
     EXPECT_EQ(subject(ann, by_name, "at+jwt"), "ann");
@@ -413,19 +412,48 @@ TEST_F(Auth, TokensOfKubernetesAndKeycloakLogIn) {
     for (const char* mark : {R"(,"typ":"ID")", R"(,"typ":"Refresh")", R"(,"token_use":"id")", R"(,"events":{})"})
         EXPECT_EQ(subject(ann + mark, by_name), "refused") << mark;
     EXPECT_EQ(subject("", {}, "application/logout+JWT"), "refused");
-    EXPECT_EQ(subject(R"(,"email":"a@b","email_verified":true)", {"", "", "email"}), "a@b");
-    EXPECT_EQ(subject(R"(,"email":"a@b","email_verified":false)", {"", "", "email"}), "refused");
+    EXPECT_EQ(subject(R"(,"email":"a@b","email_verified":true)", {"", {}, "email"}), "a@b");
+    EXPECT_EQ(subject(R"(,"email":"a@b","email_verified":false)", {"", {}, "email"}), "refused");
     const std::string email = R"(,"email":"a@b")";
     for (const char* proof : {R"(,"email_verified":"true")", R"(,"xms_edov":true)"})
-        EXPECT_EQ(subject(email + proof, {"", "", "email"}), "a@b") << proof;
+        EXPECT_EQ(subject(email + proof, {"", {}, "email"}), "a@b") << proof;
     for (const char* doubt : {"", R"(,"xms_edov":false)", R"(,"email_verified":"false")", R"(,"email_verified":null)",
                               R"(,"email_verified":true,"xms_edov":false)"})
-        EXPECT_EQ(subject(email + doubt, {"", "", "email"}), "refused") << doubt;
+        EXPECT_EQ(subject(email + doubt, {"", {}, "email"}), "refused") << doubt;
     EXPECT_EQ(subject(email + R"(,"preferred_username":"a@b","email_verified":false)", by_name), "refused");
     EXPECT_EQ(subject(email + ann + R"(,"email_verified":false)", by_name), "ann");
 
     EXPECT_NE(ask_bearer(provider.sign(pod + R"(,"typ":"ID"})")), "refused");
     EXPECT_THAT(logged, HasSubstr("ID token"));
+}
+
+TEST_F(Auth, ATokenNamesOneOfTheAudiencesAndListsItsScopes) {
+    const BearerKeys keys = *BearerKeys::parse(provider.key_set());
+    const auto verified = [&](const std::string& claims, const BearerPolicy& policy) {
+        return keys.verify(provider.sign(R"({"sub":"web","exp":)" + in(60s) + "," + claims + "}"), policy);
+    };
+    const BearerPolicy two{.issuer = "", .audiences = {"one", "two"}};
+    for (const char* claim : {R"("aud":"one")", R"("aud":"two")", R"("aud":["other","two"])"})
+        EXPECT_TRUE(verified(claim, two)) << claim;
+    for (const char* claim : {R"("aud":"one,two")", R"("aud":"one two")", R"("aud":[])", R"("scope":"one")"})
+        EXPECT_FALSE(verified(claim, two)) << claim;
+
+    const auto roles = [&](const std::string& claim) {
+        const BearerPolicy policy{.issuer = "", .audiences = {}, .roles_claim = claim};
+        return verified('"' + claim + R"(":"orders.read  openid")", policy)->roles;
+    };
+    for (const char* claim : {"scope", "scp"}) EXPECT_THAT(roles(claim), testing::ElementsAre("openid", "orders.read"));
+    EXPECT_THAT(roles("groups"), testing::ElementsAre("orders.read  openid"));
+}
+
+TEST_F(Auth, AKeySetLoadsWithoutItsUnusableKeys) {
+    const std::string weak = R"({"kty":"RSA","e":"AQAB","n":")" + std::string(172, 'x') + "\"}";
+    std::string both = provider.key_set();
+    both.insert(both.find('[') + 1, weak + R"(,{"kty":"EC","crv":"P-256"},)");
+    const BearerKeys keys = BearerKeys::parse(both).value();
+    EXPECT_EQ(keys.size(), BearerKeys::parse(provider.key_set())->size());
+    EXPECT_TRUE(keys.verify(provider.sign(R"({"sub":"web","exp":)" + in(60s) + "}"), {}));
+    EXPECT_THAT(BearerKeys::parse(R"({"keys":[)" + weak + "]}").error().detail(), HasSubstr("2048"));
 }
 
 TEST_F(Auth, TwoPasswordsCostOneHashEach) {
@@ -458,10 +486,10 @@ TEST_F(Auth, RolesAddUpAndProvidersKeepTheirNames) {
     const Provider pods{'q'};
     Authenticator both{runtime,
                        tokens,
-                       {{.issuer = "people", .audience = "m", .roles_claim = "realm.roles"},
+                       {{.issuer = "people", .audiences = {"m"}, .roles_claim = "realm.roles"},
                         {},
                         {{.issuer = "pods",
-                          .audience = "m",
+                          .audiences = {"m"},
                           .audience_claim = "client_id",
                           .roles_claim = "a.b/groups",
                           .name_prefix = "k:"}}}};

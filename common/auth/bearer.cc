@@ -204,11 +204,17 @@ std::vector<std::string> texts_of_claim(const nlohmann::json& claims, const std:
         if (found == claim->end()) return {};
         claim = &*found;
     }
-    if (claim->is_string()) return {claim->get<std::string>()};
     std::vector<std::string> texts;
-    if (!claim->is_array()) return texts;
-    for (const nlohmann::json& one : *claim)
-        if (one.is_string()) texts.push_back(one.get<std::string>());
+    if (claim->is_string()) {
+        const auto& text = claim->get_ref<const std::string&>();
+        // Scopes are a list with spaces (RFC 8693), and Entra calls them "scp". A group's name may have spaces.
+        if (name != "scope" && name != "scp") return {text};
+        for (const std::string_view word : split(text, " "))
+            if (!word.empty()) texts.emplace_back(word);
+    } else if (claim->is_array()) {
+        for (const nlohmann::json& one : *claim)
+            if (one.is_string()) texts.push_back(one.get<std::string>());
+    }
     std::ranges::sort(texts);
     texts.erase(std::ranges::unique(texts).begin(), texts.end());
     return texts;
@@ -249,8 +255,8 @@ Result<BearerClaims> checked_claims(const nlohmann::json& header, std::string_vi
     if (!claims) return unauthenticated("the token's payload is not a JSON object of at most 16 levels");
     if (!policy.issuer.empty() && text_member(*claims, "iss") != policy.issuer)
         return unauthenticated("the token's issuer ('iss') is not the server's jwt-issuer");
-    if (!policy.audience.empty() &&
-        std::ranges::count(texts_of_claim(*claims, policy.audience_claim), policy.audience) == 0)
+    const std::vector<std::string> audiences = texts_of_claim(*claims, policy.audience_claim);
+    if (!policy.audiences.empty() && std::ranges::find_first_of(audiences, policy.audiences) == audiences.end())
         return unauthenticated("the token's audience ('" + policy.audience_claim +
                                "') does not include the server's jwt-audience");
     const auto expires = time_member(*claims, "exp");
@@ -292,7 +298,6 @@ Result<void> add_key(KeyList& keys, PublicKey key, std::string_view id, std::str
     MR_TRY(const KeyKind kind, kind_of(key.get()));
     if (!algorithm.empty() && find_algorithm(algorithm)->kind != kind)
         return malformed("the key's 'alg' does not fit its type");
-    if (keys.size() == kMaxBearerKeys) return malformed("the file has more than 64 keys");
     keys.push_back(std::make_shared<const BearerKeys::Key>(
         BearerKeys::Key{std::move(key), kind, std::string{id}, std::string{algorithm}}));
     return ok();
@@ -310,16 +315,18 @@ Result<KeyList> parse_key_set(std::string_view text) {
         return malformed("this is the provider's discovery document; the keys are at its 'jwks_uri'");
     if (members == set->end() || !members->is_array()) return malformed("the JSON object has no array 'keys'");
     KeyList keys;
+    Error unusable = malformed("the file has no RSA, EC or Ed25519 key for signatures");
     std::size_t number = 0;
     for (const nlohmann::json& jwk : *members) {
         const std::string place = "key " + std::to_string(++number);
         if (jwk.contains("d")) return private_key_error(place);
         if (!is_for_signatures(jwk)) continue;
         auto added = add_key(keys, key_from_jwk(jwk), text_member(jwk, "kid"), text_member(jwk, "alg"));
-        if (!added) return std::move(added).error().while_doing(place);
+        // RFC 7517 says to skip such a key. A provider may publish a weak old one beside those that it signs with.
+        if (!added) unusable = std::move(added).error().while_doing(place);
     }
     // An empty array is how an operator withdraws all keys.
-    if (keys.empty() && number > 0) return malformed("the file has no RSA, EC or Ed25519 key for signatures");
+    if (keys.empty() && number > 0) return unusable;
     return keys;
 }
 
@@ -371,6 +378,7 @@ Result<BearerKeys> BearerKeys::parse(std::string_view text) {
     text = trimmed(without_byte_order_mark(text));
     BearerKeys parsed;
     MR_TRY(parsed.keys_, text.starts_with('{') ? parse_key_set(text) : parse_pem_keys(text));
+    if (parsed.size() > kMaxBearerKeys) return malformed("the file has more than 64 keys");
     return parsed;
 }
 

@@ -18,7 +18,7 @@ namespace millrace::auth {
 // The claims that a token must have. An empty field accepts any value.
 struct BearerPolicy {
     std::string issuer;
-    std::string audience;
+    std::vector<std::string> audiences;  // a token must name one of them
     std::string user_claim = "sub";
     // A provider issues ID tokens to a login client, not for calls to other services.
     bool refuses_id_tokens = false;

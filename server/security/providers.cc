@@ -44,7 +44,7 @@ Result<void> add_provider(const SecuritySettings& settings, Clock& clock, auth::
     auth::BearerPolicy& policy =
         is_first ? options.authenticator.bearer : options.authenticator.more_bearers.emplace_back();
     policy = {.issuer = *settings.jwt_issuer,
-              .audience = *settings.jwt_audience,
+              .audiences = split_names(*settings.jwt_audience),
               .user_claim = *settings.jwt_user_claim,
               // Earlier versions accepted ID tokens, and servers with a file of keys may have such users.
               .refuses_id_tokens = keys.source || !is_first,

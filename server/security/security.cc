@@ -222,10 +222,7 @@ Task<Result<void>> Security::start_auth() {
     options.token_life = std::chrono::ceil<std::chrono::seconds>(*settings_.token_life);
     MR_CO_TRY_VOID(
         co_await run_blocking(runtime_.blocking, [&] { return add_providers(settings_, runtime_.clock, options); }));
-    if (!settings_.jwt_keys_file->text.empty() && settings_.jwt_issuer->empty()) {
-        warn("issuer", "a bearer token of any issuer that shares the keys of jwt-keys-file logs in. Set jwt-issuer");
-    }
-    if (*settings_.jwt_audience == "account") {
+    if (std::ranges::count(options.authenticator.bearer.audiences, "account") > 0) {
         warn("audience",
              "Keycloak gives the audience 'account' to the tokens of every application. Add an audience mapper, and "
              "name its audience in jwt-audience");

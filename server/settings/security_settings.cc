@@ -37,10 +37,11 @@ Result<void> SecuritySettings::validate_provider() const {
     }
     if (fetches_keys && has_text(&jwt_keys_file)) return misplaced(jwt_keys_file, "does not go with --jwt-keys-url");
     // The URL may hold a password, so the message does not quote it.
-    if (fetches_keys && (jwt_issuer->empty() || jwt_audience->empty())) {
+    if ((fetches_keys || has_text(&jwt_keys_file)) && (jwt_issuer->empty() || split_names(*jwt_audience).empty())) {
         return Error{ErrorCode::kInvalidArgument,
-                     "--jwt-keys-url needs --jwt-issuer and --jwt-audience, because a provider signs the tokens of "
-                     "other tenants and applications with the same keys"};
+                     (fetches_keys ? jwt_keys_url.flag() : jwt_keys_file.flag()) +
+                         " needs --jwt-issuer and --jwt-audience, because a provider signs the tokens of other tenants "
+                         "and applications with the same keys"};
     }
     return ok();
 }

@@ -84,7 +84,7 @@ struct SecuritySettings {
     Text jwt_keys_url{owner,
                       "jwt-keys-url",
                       "",
-                      "Where the identity provider publishes these keys (its jwks_uri); needs jwt-issuer",
+                      "Where the identity provider publishes these keys (its jwks_uri)",
                       {.placeholder = "URL"}};
     File jwt_keys_ca{owner,
                      "jwt-keys-ca",
@@ -107,9 +107,9 @@ struct SecuritySettings {
                         "sub",
                         "The claim of a bearer token that names the user; people must not be able to choose its value",
                         {.placeholder = "NAME", .allow_empty = false}};
-    Text jwt_issuer{owner, "jwt-issuer", "",
-                    "The issuer (iss) that bearer tokens must have; empty accepts any, with a warning"};
-    Text jwt_audience{owner, "jwt-audience", "", "The audience (aud) that bearer tokens must name"};
+    Text jwt_issuer{owner, "jwt-issuer", "", "The issuer (iss) that bearer tokens must have"};
+    Text jwt_audience{owner, "jwt-audience", "",
+                      "The audiences (aud), separated by commas, of which a bearer token must name one"};
     Text jwt_audience_claim{owner,
                             "jwt-audience-claim",
                             "aud",

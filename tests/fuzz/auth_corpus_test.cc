@@ -59,7 +59,7 @@ TEST(AuthFuzz, EveryAlgorithmVerifiesAndNoMutatedBearerTokenDoes) {
         const std::string_view token = take_until(text, '\n');
         const auto keys = auth::BearerKeys::parse(text);
         ASSERT_TRUE(keys) << keys.error().detail();
-        const auto verifies = [&](std::string_view one) { return keys->verify(one, {"issuer", "millrace"}).ok(); };
+        const auto verifies = [&](std::string_view one) { return keys->verify(one, {"issuer", {"millrace"}}).ok(); };
         if (name.starts_with("refused-")) {
             EXPECT_FALSE(verifies(token));
             continue;

@@ -67,7 +67,7 @@ void bearer_token(ByteView input) {
         MR_CHECK(keys.error().is(ErrorCode::kInvalidArgument));
         return;
     }
-    const auto claims = keys->verify(token, {"issuer", "millrace"});
+    const auto claims = keys->verify(token, {"issuer", {"millrace"}});
     MR_CHECK(claims ? claims->subject == "ann" : claims.error().is(ErrorCode::kUnauthenticated));
 }
 

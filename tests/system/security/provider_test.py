@@ -10,7 +10,7 @@ import threading
 import time
 import unittest
 
-from lib.harness import PATIENCE_S, Server, run, wait_for
+from lib.harness import PATIENCE_S, run, wait_for
 from lib.secure import JWT_AUDIENCE, JWT_ISSUER, SecureTest, base64url, openssl, write_private
 
 POD = "system:serviceaccount:shop:web"
@@ -145,10 +145,7 @@ class ProviderTest(SecureTest):
     def test_unsafe_settings(self):
         start = ("standalone", "--data-dir", self.path("data"), *self.base)
         self.refused(run(*start, "--jwt-keys-url", self.provider.url), 2, "needs --jwt-issuer")
-        # Earlier versions started without an issuer.
-        server = Server(self.path("data"), *self.base, "--jwt-keys-file", self.path("secrets/issuer.pem"))
-        self.addCleanup(server.close)
-        server.start().logged("Set jwt-issuer")
+        self.refused(run(*start, "--jwt-keys-file", self.path("secrets/issuer.pem")), 2, "needs --jwt-issuer")
 
 
 if __name__ == "__main__":
