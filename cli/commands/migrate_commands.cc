@@ -20,6 +20,7 @@
 #include "server/migrate/ownership.h"
 #include "server/migrate/recover.h"
 #include "server/node/process/node_settings.h"
+#include "server/os/data_directory.h"
 #include "server/os/machine.h"
 #include "server/os/secret_files.h"
 #include "server/os/storage_lock.h"
@@ -169,6 +170,8 @@ Task<Result<void>> recover_standalone(Runtime runtime, const CommandLine& line, 
     const std::string storage = storage::directory_of_place(tool.settings.storage_root());
     if (!storage.empty() && !tool.force)
         MR_CO_TRY_VOID(co_await run_blocking(runtime.blocking, [&] { return claim_storage(storage, directory); }));
+    MR_CO_TRY_VOID(
+        co_await run_blocking(runtime.blocking, [&] { return server::mark_data_directory(directory, false); }));
     MR_CO_TRY(const std::uint32_t containers, co_await migrate::recover_server(runtime, directory, std::move(request)));
     remark(line, "'" + directory +
                      "' is ready. Start 'millrace standalone' on it, with this storage and --containers " +

@@ -138,7 +138,7 @@ void add_standalone_command(CLI::App& root, CommandLine& line) {
         "Examples:\n"
         "  millrace standalone --data-dir /var/lib/millrace\n"
         "  millrace standalone --data-dir ./data --controller-port 0 --segmentstore-port 0 --http-port 0\n"
-        "  millrace standalone --data-dir ./data --bind 0.0.0.0 --advertise stream.example.org\n"
+        "  millrace standalone --data-dir ./data --security on --bind 0.0.0.0 --advertise stream.example.org\n"
         "  millrace standalone --config /etc/millrace.conf --print-settings");
     command->callback(
         [&line, print, settings] { choose_standalone(*print, line, *settings, server::ServerParts::kAll); });

@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <sys/file.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -56,6 +57,15 @@ bool exists(const std::string& path) {
 
 Result<void> make_private_directory(const std::string& directory) { return make_directory(directory, 0700); }
 
+void close_to_others(const std::string& path) {
+    struct stat about{};
+    if (::stat(path.c_str(), &about) != 0 || about.st_uid != ::geteuid() || (about.st_mode & S_IRWXO) == 0) return;
+    // Some file systems, such as an SMB share, take their modes from the mount's options.
+    (void)::chmod(path.c_str(), about.st_mode & 07770);
+}
+
+void close_new_files_to_others() { ::umask(::umask(S_IRWXG | S_IRWXO) | S_IRWXO); }
+
 Result<Descriptor> lock(const std::string& directory) {
     // NFS locks only a file that is open for writing, so the directory itself will not do.
     const std::string path = path_in(directory, ".lock");
@@ -105,7 +115,10 @@ Result<bool> is_exposed(const std::string& path) {
     // Reading the file reports why it cannot be examined.
     if (::stat(path.c_str(), &file) != 0 || ::stat(parent_directory(path).c_str(), &directory) != 0) return false;
     if (!S_ISREG(file.st_mode) || (directory.st_mode & S_IXOTH) == 0) return false;
-    if ((directory.st_mode & (S_IWOTH | S_ISVTX)) == S_IWOTH) {
+    // Kubernetes mounts a ConfigMap read-only, with a mode that lets everybody write and that nobody can change.
+    struct statvfs mount{};
+    const bool is_read_only = ::statvfs(parent_directory(path).c_str(), &mount) == 0 && (mount.f_flag & ST_RDONLY) != 0;
+    if ((directory.st_mode & (S_IWOTH | S_ISVTX)) == S_IWOTH && !is_read_only) {
         return Error{ErrorCode::kPermissionDenied, "every user of this machine can replace '" + path +
                                                        "'. Check its contents, then run chmod o-w on its directory"};
     }

@@ -24,6 +24,10 @@ bool exists(const std::string& path);
 
 // Creates the directory with mode 0700 unless it exists, and any missing parents with the usual mode.
 Result<void> make_private_directory(const std::string& directory);
+// Takes all permissions of other accounts from the entry, if it exists and this account owns it.
+void close_to_others(const std::string& path);
+// Adds those permissions to the process's umask, for the files that libraries create.
+void close_new_files_to_others();
 // Waits for other processes that write to the directory. Closing the descriptor releases the lock.
 Result<Descriptor> lock(const std::string& directory);
 

@@ -21,6 +21,7 @@
 #include "server/os/files.h"
 #include "server/os/machine.h"
 #include "server/os/output.h"
+#include "server/os/secret_files.h"
 #include "server/os/signals.h"
 #include "server/process/operator_metrics.h"
 #include "server/rest/api.h"
@@ -162,9 +163,11 @@ Task<void> ServerProcess::end_on_signal() {
 
 Task<Result<void>> ServerProcess::lock_data_directory() {
     const std::string& directory = settings_.data_dir->text;
-    if (auto made = co_await runtime_.disk.create_directories(directory); !made) {
-        co_return std::move(made).error().while_doing("data directory");
-    }
+    Result<void> made =
+        co_await run_blocking(runtime_.blocking, [&directory] { return secrets::make_private_directory(directory); });
+    // This also syncs the name of a directory whose creator has crashed.
+    if (made) made = co_await runtime_.disk.create_directories(directory);
+    if (!made) co_return std::move(made).error().while_doing("data directory");
     auto lock = co_await runtime_.disk.lock_directory(directory);
     if (!lock) co_return std::move(lock).error().while_doing("data directory");
     lock_ = std::move(lock).value();
@@ -250,7 +253,7 @@ Task<Result<void>> ServerProcess::start_pages() {
     if (!http) co_return port_error("health and metrics", settings_.http_port, std::move(http).error());
     http_ = std::move(http).value();
     // All ports listen on the same address, and this one opens first.
-    security_.listens_at(http_->local());
+    MR_CO_TRY_VOID(security_.listens_at(http_->local()));
     if (!wants_second_http_port(settings_)) co_return ok();
     if (auto second = co_await listen_at(kSecondHttpPort)) {
         second_http_ = std::move(second).value();

@@ -16,6 +16,7 @@
 #include "controller/server/controller.h"
 #include "segmentstore/log/ledger/start_tls.h"
 #include "segmentstore/port/signed_tokens.h"
+#include "segmentstore/storage/open/open_storage.h"
 #include "server/os/machine.h"
 #include "server/os/secret_files.h"
 #include "server/security/first_secrets.h"
@@ -56,6 +57,13 @@ void log_warning(const std::string& part, const std::string& text) {
     MR_LOG_WARN("the server is not fully protected", {"part", part}, {"reason", text});
 }
 
+Error needs_setting(const std::string& why) {
+    const std::string remedy =
+        "Add '--security on', or '--security off' to let everybody who reaches the ports read, write and delete "
+        "everything. In a config file, write 'security = on' or 'security = off'";
+    return {ErrorCode::kFailedPrecondition, why + ", but the setting security is missing. " + remedy};
+}
+
 double unix_seconds(std::optional<WallTime> time) {
     return time ? std::chrono::duration<double>(time->time_since_epoch()).count() : telemetry::Gauge::kNotKnown;
 }
@@ -73,6 +81,12 @@ Security::Security(Runtime runtime, const ServerSettings& settings, std::optiona
 Security::~Security() = default;
 
 Task<Result<void>> Security::start() {
+    if (!settings_.mode.given()) {
+        const std::string users = directory_.empty() ? "" : secrets::path_in(directory_, secrets::kUsers);
+        allowed_ = co_await run_blocking(runtime_.blocking,
+                                         [&] { return allowed_without_setting(server_.data_dir->text, users); });
+    }
+    if (allowed_ == WithoutSetting::kNowhere) co_return needs_setting("this server has had users");
     if (auto started = co_await start_audit(); !started) co_return std::move(started).error().while_doing("audit-dir");
     if (settings_.authenticates() || settings_.uses_tls()) {
         if (auto made = co_await make_secrets(); !made) co_return std::move(made).error().while_doing("secrets");
@@ -88,6 +102,14 @@ Task<Result<void>> Security::start() {
     if (certificate_) gate_.spawn(runtime_.executor, [this] { return keep_certificate(); });
     gate_.spawn(runtime_.executor, [this] { return repeat_warnings(); });
     co_return ok();
+}
+
+Task<Result<void>> Security::protect_directories() {
+    co_return co_await run_blocking(runtime_.blocking, [this] {
+        secrets::close_new_files_to_others();
+        close_existing_data(server_.data_dir->text, storage::directory_of_place(server_.storage_root()));
+        return mark_data_directory(server_.data_dir->text, settings_.authenticates());
+    });
 }
 
 Task<Result<void>> Security::start_audit() {
@@ -305,7 +327,7 @@ std::string Security::host_for_clients() const {
     return prefers_name ? "localhost" : server_.advertised();
 }
 
-void Security::listens_at(const Endpoint& local) {
+Result<void> Security::listens_at(const Endpoint& local) {
     if (certificate_ && !tls::covers_host(certificate_->pem(), without_brackets(host_for_clients()))) {
         MR_LOG_WARN("clients will refuse the certificate, because it does not name the advertised host",
                     {"advertise", host_for_clients()});
@@ -317,7 +339,8 @@ void Security::listens_at(const Endpoint& local) {
             MR_LOG_WARN("Kafka's clients will refuse the certificate, because it does not name their host",
                         {"host", host});
     }
-    if (is_loopback_address(local.host)) return;
+    if (is_loopback_address(local.host)) return ok();
+    if (allowed_ != WithoutSetting::kAnywhere) return needs_setting("other machines can reach " + local.host);
     if (!auth_) {
         warn("security", "the server listens on " + local.host +
                              " without authentication, so everybody who reaches it can read, write and delete "
@@ -327,6 +350,7 @@ void Security::listens_at(const Endpoint& local) {
                              (node_host_ ? ", and everybody who reaches a ledger port can read recent events" : "") +
                              ". Set tls = on");
     }
+    return ok();
 }
 
 void Security::warn(const std::string& part, const std::string& text) {

@@ -16,6 +16,7 @@
 #include "common/rpc/rpc.h"
 #include "common/runtime/gate.h"
 #include "server/frontend/local_calls.h"
+#include "server/os/data_directory.h"
 #include "server/settings/server_settings.h"
 
 namespace millrace::audit {
@@ -74,8 +75,11 @@ public:
     // The host that the controller of a standalone server gives to clients.
     std::string host_for_clients() const;
 
-    // Warns if `local`, the address of an open port, exposes an unprotected server.
-    void listens_at(const Endpoint& local);
+    // `local` is the address of the first open port. Beyond loopback, an unprotected server warns, or fails with
+    // kFailedPrecondition if nothing states `security`.
+    Result<void> listens_at(const Endpoint& local);
+    // Closes the data to other accounts, and marks the data directory. Call it before that gets its first data.
+    Task<Result<void>> protect_directories();
     // Logs the warning now and once a day, and shows it in report(). An empty text withdraws it.
     void warn(const std::string& part, const std::string& text);
     void report(telemetry::Health& health) const;
@@ -111,6 +115,7 @@ private:
     std::unique_ptr<Network> start_tls_network_;
     std::unique_ptr<Network> apache_network_;
     std::map<std::string, std::string> warnings_;  // by part
+    WithoutSetting allowed_ = WithoutSetting::kAnywhere;
     Signal closing_;
     Gate gate_;
 };

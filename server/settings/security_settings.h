@@ -19,12 +19,13 @@ struct SecuritySettings {
 
     config::SettingsSet& owner;
     config::Section section{owner, "Security"};
-    config::Setting<config::Choice> mode{owner,
-                                         "security",
-                                         config::Choice{"off"},
-                                         "Require authentication, permissions and TLS; the server makes any secrets "
-                                         "that it lacks",
-                                         {.words = {"off", "on"}}};
+    config::Setting<config::Choice> mode{
+        owner,
+        "security",
+        config::Choice{"off"},
+        "Require authentication, permissions and TLS; the server makes any secrets "
+        "that it lacks. State it if the server listens beyond loopback or has had users",
+        {.words = {"off", "on"}}};
     File secrets_dir{owner,
                      "secrets-dir",
                      {},

@@ -56,7 +56,7 @@ struct ServerSettings : config::SettingsSet {
               "bind",
               "127.0.0.1",
               "Address that all ports listen on; 0.0.0.0 means all IPv4 addresses, [::] all IPv4 and IPv6 addresses. "
-              "Beyond loopback, also turn security on",
+              "Beyond loopback, also state the setting security",
               {.placeholder = "ADDRESS", .allow_empty = false}};
     Text advertise{*this,
                    "advertise",

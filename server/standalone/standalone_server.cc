@@ -105,6 +105,7 @@ Task<Result<void>> StandaloneServer::start() {
     MR_CO_TRY_VOID(co_await process_.lock_data_directory());
     MR_CO_TRY_VOID(co_await refuse_nodes_directory(runtime_.disk, directory));
     MR_CO_TRY_VOID(co_await process_.open_http());
+    MR_CO_TRY_VOID(co_await security_.protect_directories());
 
     if (parts_ == ServerParts::kAll) {
         // The metadata store is created before the journal. If only the journal exists, the stream metadata was lost.

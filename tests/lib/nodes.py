@@ -67,6 +67,8 @@ class Nodes:
         host = self.hosts[number] = host or self.hosts.get(number) or new_address()
         settings = {"--node-id": number, "--bind": host, "--zookeeper": self.zookeeper}
         settings["--zookeeper-session-seconds"] = self.session_s
+        if not host.startswith("127.") and "--security" not in (*self.options, *options):
+            settings["--security"] = "off"
         if kind.COMMAND != ("controller",):
             settings["--storage"] = storage or self.storage
             if self.log != "built-in":

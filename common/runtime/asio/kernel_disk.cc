@@ -328,19 +328,22 @@ int open_flags(OpenMode mode) {
     MR_CHECK(false);
 }
 
+// Files hold events, so other accounts get no access. The group keeps it, for a backup's account and for Kubernetes.
+constexpr mode_t kFileMode = 0640;
+constexpr mode_t kDirectoryMode = 0750;
+
 Result<std::shared_ptr<OpenFile>> open_file(std::string path, OpenOptions options) {
-    constexpr mode_t kPermissions = 0644;
     int flags = open_flags(options.mode);
     bool direct = options.direct;
     if (direct) {
-        const int fd = uninterrupted([&] { return ::open(path.c_str(), flags | O_DIRECT, kPermissions); });
+        const int fd = uninterrupted([&] { return ::open(path.c_str(), flags | O_DIRECT, kFileMode); });
         if (fd >= 0) return std::make_shared<OpenFile>(fd, std::move(path), true, true);
         if (errno != EINVAL) return disk_error(errno, "open", path);
         direct = false;
         // A refused O_DIRECT may have left the new file behind.
         if (options.mode == OpenMode::kCreateNew) flags &= ~O_EXCL;
     }
-    const int fd = uninterrupted([&] { return ::open(path.c_str(), flags, kPermissions); });
+    const int fd = uninterrupted([&] { return ::open(path.c_str(), flags, kFileMode); });
     if (fd < 0) return disk_error(errno, "open", path);
     return std::make_shared<OpenFile>(fd, std::move(path), options.direct, direct);
 }
@@ -383,7 +386,7 @@ Result<void> make_directories(const std::string& path) {
             continue;
         }
         if (errno != ENOENT) return disk_error(errno, "create directory", made.native());
-        if (::mkdir(made.c_str(), 0755) != 0 && errno != EEXIST) {
+        if (::mkdir(made.c_str(), kDirectoryMode) != 0 && errno != EEXIST) {
             return disk_error(errno, "create directory", made.native());
         }
         MR_TRY_VOID(sync_names(parent.native()));

@@ -236,7 +236,8 @@ Task<Result<std::uint32_t>> NodeServer::identify(const Cluster& joined, std::opt
     };
     disk_.emplace(runtime_, sessions_, std::move(disk));
     MR_CO_TRY_VOID(co_await disk_->admit());
-    // Write this only now, so that a refused node leaves an empty mount point as it was.
+    // Write these only now, so that a refused node leaves an empty mount point as it was.
+    MR_CO_TRY_VOID(co_await security_.protect_directories());
     if (!identity) MR_CO_TRY_VOID(co_await write_identity(runtime_.disk, settings_.data_dir->text, {joined.id(), id}));
     co_return id;
 }

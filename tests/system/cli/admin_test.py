@@ -4,7 +4,6 @@
 import glob
 import json
 import os
-import pwd
 import shutil
 import subprocess
 import unittest
@@ -119,7 +118,8 @@ class AdminTest(SystemTest):
         shutil.copy(MILLRACE, self.path("millrace"))
         server = self.server()
         self.done(run("scope", "create", "s", controller=server.controller))
-        nobody = {"user": "nobody", "group": pwd.getpwnam("nobody").pw_gid}
+        os.chmod(server.directory, 0o750)
+        nobody = {"user": "nobody", "group": os.getegid()}
         read_only = (
             "unshare",
             "-m",

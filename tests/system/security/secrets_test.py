@@ -71,6 +71,10 @@ class FirstSecretsTest(SystemTest):
         for name in ("admin.password", "token.key"):
             self.assertNotIn(made[name].strip(), log)
         self.done(run("admin", "verify", server.directory))
+        self.refused(failed_start(server.directory), 1, "has had users", "--security on")
+        directory.rename(self.path("elsewhere"))
+        self.refused(failed_start(server.directory), 1, "has had users")
+        os.rename(self.path("elsewhere"), directory)
         server.start()
         self.assertEqual(contents(directory), made)
         self.assertEqual(self.done(run("read", "s/t", *admin)).out, b"one\n")
@@ -79,6 +83,22 @@ class FirstSecretsTest(SystemTest):
         (directory / "users").unlink()
         self.refused(failed_start(server.directory, "--security", "on"), 1, "users' is missing", "secrets init")
         self.assertFalse((directory / "users").exists())
+
+    def test_other_accounts_reach_no_data(self):
+        self.addCleanup(os.umask, os.umask(0o022))
+        os.mkdir(self.path("shared"), 0o755)
+        server = self.server("--storage-dir", self.path("storage"), "--audit-dir", self.path("audit"), name="shared")
+        self.done(run("scope", "create", "s", controller=server.controller))
+        self.assertEqual(server.terminate(), 0)
+        made = [path for name in ("shared", "storage", "audit") for path in Path(self.path(name)).rglob("*")]
+        self.assertIn("journal", [path.name for path in made])
+        self.assertEqual({path.name for path in made if path.stat().st_mode & stat.S_IRWXO}, {"LOCK"})
+
+        os.chmod(self.path("shared/journal"), 0o755)
+        server.start()
+        modes = [stat.S_IMODE(os.stat(path).st_mode) for path in (server.directory, self.path("shared/journal"))]
+        self.assertEqual(modes, [0o755, 0o750])
+        self.assertEqual(stat.S_IMODE(os.stat(self.server().directory).st_mode), 0o700)
 
     def test_processes_that_start_together_make_one_set(self):
         directory = self.path("a/b")
@@ -125,7 +145,13 @@ class FirstSecretsTest(SystemTest):
 class WarningTest(SystemTest):
     @in_own_network
     def test_an_open_server_names_the_setting(self):
-        server = self.server("--bind", "0.0.0.0", "--advertise", "localhost")
+        wide = ("--bind", "0.0.0.0", "--advertise", "localhost")
+        self.refused(failed_start(self.path("data"), *wide), 1, "can reach 0.0.0.0", "--security on", "--security off")
+        self.assertEqual(self.server().terminate(), 0)
+        self.refused(failed_start(self.path("data"), *wide), 1, "--security off")
+        controller = run("controller", "--zookeeper", "127.0.0.1:1/m", "--controller-port", "0", "--http-port", "0", *wide)
+        self.refused(controller, 1, "--security off")
+        server = self.server(*wide, "--security", "off")
         status, text = server.get("/health")
         health = json.loads(text)
         self.assertEqual((status, health["status"]), (200, "serving"))
@@ -137,7 +163,7 @@ class WarningTest(SystemTest):
     @in_own_network
     def test_the_warning_returns_each_day(self):
         shift = write_private(self.path("shift"), "0")
-        server = Server(self.path("data"), "--bind", "0.0.0.0", "--advertise", "localhost")
+        server = Server(self.path("data"), "--bind", "0.0.0.0", "--advertise", "localhost", "--security", "off")
         server.environment = {"LD_PRELOAD": os.environ["SHIFTED_CLOCK"], "MONOTONIC_SHIFT": shift}
         self.addCleanup(server.close)
         server.start()
@@ -320,6 +346,18 @@ class CertificatesTest(SecureTest):
             os.chmod(path, 0o644)
         self.assertIn(self.secrets.key, self.health(self.secure_server())["warnings"][0])
 
+    def test_keys_on_a_read_only_mount(self):
+        mount = 'mount --bind "$0" "$0" && mount -o remount,bind,ro "$0" && exec "$@"'
+        prefix = ("unshare", "-m", "sh", "-c", mount, str(self.secrets.directory))
+        if subprocess.run([*prefix, "true"], capture_output=True, check=False).returncode != 0:
+            self.skipTest("needs a mount namespace")
+        # As the kubelet mounts a ConfigMap.
+        self.secrets.directory.chmod(0o2777)
+        server = secure_server(self.path("data"), self.secrets)
+        self.addCleanup(server.close)
+        server.prefix = prefix
+        self.assertEqual(self.health(server.start())["status"], "serving")
+
     def test_no_user_gets_the_name_of_a_node(self):
         issue = ("secrets", "issue", "--secrets-dir", str(self.secrets.directory), "--out", self.path("out"))
         self.refused(run(*issue, "--user", "millrace-node"), 2, "marks the certificates of nodes")
@@ -431,6 +469,7 @@ class NodesTest(ClusterCase):
         nodes = self.cluster(count=0)
         place = ("--zookeeper", nodes.zookeeper, "--storage", nodes.storage, "--data-dir", self.path("node"))
         arguments = ("node", *place, *FREE_PORTS, "--ledger-port", "0", "--bind", "0.0.0.0", "--advertise", "localhost")
+        arguments += ("--security", "off")
         node = spawn(*arguments, controller="", stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
         self.addCleanup(node.communicate)
         self.addCleanup(node.kill)
