@@ -184,21 +184,25 @@ void remark_if_no_administrator(const CommandLine& line, const auth::Users& user
     if (!has_one) remark(line, "the file has no administrator; 'millrace user grant NAME --admin' makes one");
 }
 
-// The owner of "pay" also owns "payroll", and a topic's "pay_" is "pay.". Users with the same prefix are one team.
+// The owner of "pay" also owns "payroll", and the topic "pay_roll" takes the name "pay.roll" too. Users with the same
+// prefix are one team.
 void remark_if_prefixes_overlap(const CommandLine& line, const auth::Users& users, const std::string& name,
                                 const std::vector<auth::Role>& granted) {
-    const auto owns = [](const auth::Rule& wide, const auth::Rule& narrow) {
-        return auth::owns_by_prefix({narrow}, narrow.as_resource()) &&
-               auth::owns_by_prefix({wide}, narrow.as_resource());
+    const auto overlap = [](const auth::Rule& one, const auth::Rule& other, auth::Spelling spelling) {
+        const auto both_own = [&](const std::string& names) {
+            return auth::owns_by_prefix({one}, names, spelling) && auth::owns_by_prefix({other}, names, spelling);
+        };
+        return one != other && (both_own(one.as_resource()) || both_own(other.as_resource()));
     };
     for (const auth::Role& role : granted) {
         for (const auto& [other, user] : users.all()) {
-            const auto theirs = std::ranges::find_if(user->rules, [&](const auth::Rule& rule) {
-                return rule != role.main && (owns(rule, role.main) || owns(role.main, rule));
-            });
+            const auto theirs = std::ranges::find_if(
+                user->rules, [&](const auth::Rule& rule) { return overlap(rule, role.main, auth::Spelling::kEither); });
             if (other == name || theirs == user->rules.end()) continue;
             return remark(line, role.main.pattern + " overlaps " + theirs->pattern + " of user " + other +
-                                    ", so both users can read and delete the names that fit both");
+                                    (overlap(*theirs, role.main, auth::Spelling::kExact)
+                                         ? ", so both users can read and delete the names that fit both"
+                                         : ", so either can block a name: topics cannot differ only in _ and ."));
         }
     }
 }

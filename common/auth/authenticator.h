@@ -36,12 +36,12 @@ struct Identity {
     std::optional<WallTime> expires;
 
     std::string_view name() const { return user ? std::string_view{user->name} : "(node)"; }
-    Permission permission_on(std::string_view resource) const {
+    Permission permission_on(std::string_view resource, Spelling spelling = Spelling::kExact) const {
         if (node) return Permission::kReadUpdate;
-        return user ? auth::permission_on(user->rules, resource) : Permission::kNone;
+        return user ? auth::permission_on(user->rules, resource, spelling) : Permission::kNone;
     }
-    bool may(Permission permission, std::string_view resource) const {
-        return includes(permission_on(resource), permission);
+    bool may(Permission permission, std::string_view resource, Spelling spelling = Spelling::kExact) const {
+        return includes(permission_on(resource, spelling), permission);
     }
     bool administrator() const { return may(Permission::kReadUpdate, root_resource()); }
 };

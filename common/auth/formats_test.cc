@@ -57,16 +57,45 @@ TEST(Rules, DotOpensNoOtherScopeButStillRestricts) {
 }
 
 TEST(Rules, NameATopicAsItsUsersDo) {
-    const std::string topic = stream_resource("k", "pay.roll");
+    const std::string topic = stream_resource("k", "pay_roll");
+    const std::string twin = stream_resource("k", "pay.roll");
     for (const std::string pattern : {"prn::/scope:k/stream:pay_roll", "prn::/scope:*/stream:pay_*", "prn::*_roll"}) {
-        EXPECT_EQ(under(pattern + ",NONE;prn::*,READ", topic), kNone) << pattern;
+        for (const std::string& either : {topic, twin}) {
+            EXPECT_EQ(under(pattern + ",NONE;prn::*,READ", either), kNone) << pattern;
+            EXPECT_EQ(under(pattern + ",READ;prn::*,READ_UPDATE", either), kRead) << pattern;
+        }
         EXPECT_EQ(under(pattern + ",READ", topic), kRead) << pattern;
         for (const std::string& other : {stream_resource("k", "pay-roll"), scope_resource("pay.roll"),
                                          reader_group_resource("k", "pay.roll"), table_resource("k", "pay.roll")})
             EXPECT_EQ(under(pattern + ",READ", other), kNone) << pattern << " " << other;
     }
-    EXPECT_EQ(under("prn::/scope:k/stream:_*,READ", stream_resource("k", ".schemas")), kRead);
+    EXPECT_EQ(under("prn::/scope:k/stream:_*,READ", stream_resource("k", "_schemas")), kRead);
     EXPECT_EQ(under("prn::/scope:k/stream:_*,READ", topic), kNone);
+}
+
+TEST(Rules, WithAWildcardGrantOnlyTheirOwnSpelling) {
+    // Whether the rule opens "pay_roll" and "pay.roll", and whether the stream's name leaves that in doubt.
+    for (const auto& [inside, expected] : std::map<std::string, std::string>{{"stream:pay_*", "101"},
+                                                                             {"stream:pay.*", "011"},
+                                                                             {"*_roll", "101"},
+                                                                             {"*.roll", "011"},
+                                                                             {"stream:pay_roll", "110"},
+                                                                             {"stream:pay.roll", "110"},
+                                                                             {"stream:pay*", "110"},
+                                                                             {"stream:.*", "110"},
+                                                                             {"stream:other_*", "000"}}) {
+        const Rules rules = rules_of("prn::/scope:k.1/" + inside + ",READ");
+        std::string found;
+        for (const char* name : {"pay_roll", "pay.roll"})
+            found += permission_on(rules, stream_resource("k.1", name)) == kRead ? '1' : '0';
+        found += depends_on_spelling(rules, stream_resource("k.1", "pay.roll")) ? '1' : '0';
+        EXPECT_EQ(found, expected) << inside;
+    }
+    for (const auto resource : {reader_group_resource, transactional_id_resource}) {
+        EXPECT_EQ(under(resource("k", "pay_*") + ",READ_UPDATE", resource("k", "pay.roll")), kNone);
+        EXPECT_EQ(under(resource("k", "pay.*") + ",READ_UPDATE", resource("k", "pay_roll")), kNone);
+    }
+    EXPECT_TRUE(withdraws(rules_of("prn::/scope:k/stream:pay_*,READ"), rules_of("prn::/scope:k/stream:pay.*,READ")));
 }
 
 TEST(Rules, NameAKafkaGroupAsItsUsersDo) {
@@ -307,9 +336,9 @@ TEST(PrefixRules, CreateOnlyTheirOwnNames) {
     const Rules rules = parsed_rules(
         "prn::/scope:s/stream:app_secret,NONE;prn::/scope:s/stream:app_*,READ_UPDATE;"
         "prn::/scope:s/stream:log*,APPEND;prn::/scope:s/stream:one,READ_UPDATE;prn::/scope:s/stream:*,READ_UPDATE");
-    EXPECT_TRUE(may_create_stream(rules, "s", "app.new"));
-    EXPECT_FALSE(may_create_stream(rules, "t", "app.new"));
-    for (const char* name : {"app.secret", "app-new", "logs", "one"})
+    EXPECT_TRUE(may_create_stream(rules, "s", "app_new"));
+    EXPECT_FALSE(may_create_stream(rules, "t", "app_new"));
+    for (const char* name : {"app_secret", "app.new", "app-new", "logs", "one"})
         EXPECT_FALSE(may_create_stream(rules, "s", name)) << name;
 }
 

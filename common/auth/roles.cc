@@ -20,7 +20,8 @@ Result<void> check_name_pattern(std::string_view what, std::string_view pattern)
 
 // Whether `wide` matches every resource that `narrow` matches.
 bool covers(const Rule& wide, const Rule& narrow) {
-    return permission_on({Rule{wide.pattern, Permission::kRead}}, narrow.as_resource()) == Permission::kRead;
+    return permission_on({Rule{wide.pattern, Permission::kRead}}, narrow.as_resource(), Spelling::kEither) ==
+           Permission::kRead;
 }
 
 // Whether some resource matches both rules.

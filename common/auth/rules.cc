@@ -2,6 +2,7 @@
 #include "common/auth/rules.h"
 
 #include <algorithm>
+#include <array>
 #include <bit>
 #include <cctype>
 #include <span>
@@ -40,8 +41,11 @@ std::string with_escaped_group(std::string_view pattern) {
     return escaped;
 }
 
-// Pravega reads a pattern as a regular expression, so there a dot matches any character.
-enum class Dots : std::uint8_t { kLiteral, kAnyCharacter };
+// How a pattern's dots match. With kOrUnderscore, '.' and '_' are one character in the name of a stream. Pravega reads
+// a pattern as a regular expression, so kAnyCharacter also lets a dot match everything else.
+enum class Dots : std::uint8_t { kLiteral, kOrUnderscore, kAnyCharacter };
+
+bool is_dot_or_underscore(char c) { return c == '.' || c == '_'; }
 
 bool character_matches(std::string_view pattern, std::size_t at, char c, Dots dots) {
     if (pattern[at] != '.') return pattern[at] == c;
@@ -56,9 +60,9 @@ bool pattern_matches(std::string_view pattern, std::string_view resource, Dots d
     std::size_t r = 0;
     std::size_t after_star = std::string_view::npos;
     std::size_t star_reaches = 0;
-    // A topic's stream has '.' for each '_' of the topic's name.
     const auto spells_topic = [&] {
-        return pattern[p] == '_' && resource[r] == '.' && r >= name_start(resource, kBeforeStream);
+        return dots != Dots::kLiteral && is_dot_or_underscore(pattern[p]) && is_dot_or_underscore(resource[r]) &&
+               r >= name_start(resource, kBeforeStream);
     };
     while (r < resource.size()) {
         if (p < pattern.size() && pattern[p] == '*') {
@@ -77,7 +81,18 @@ bool pattern_matches(std::string_view pattern, std::string_view resource, Dots d
     return pattern.find_first_not_of('*', p) == std::string_view::npos;
 }
 
+// Only one spelling of a name can exist, so a rule for a single stream may have either. Wildcards divide names among
+// users, so "pay_*" must not reach "pay.roll". A denial covers as much as it can.
+bool takes_either_spelling(const Rule& rule) {
+    const std::size_t label = rule.pattern.find(kBeforeStream);
+    return rule.permission == Permission::kNone ||
+           (label != std::string::npos && rule.pattern.find('*', label) == std::string::npos);
+}
+
+Dots dots_of(Spelling spelling) { return spelling == Spelling::kExact ? Dots::kLiteral : Dots::kOrUnderscore; }
+
 bool rule_matches(const Rule& rule, std::string_view resource, Dots dots) {
+    if (dots == Dots::kLiteral && takes_either_spelling(rule)) dots = Dots::kOrUnderscore;
     // Only streams take appends. A resource with a star is a pattern, which may stand for streams.
     if (rule.permission == Permission::kAppend && resource.find(kBeforeStream) == std::string_view::npos &&
         !resource.ends_with('*'))
@@ -102,10 +117,10 @@ std::optional<Permission> first_match(std::span<const Rule> rules, std::string_v
 
 // With Pravega's reading alone, a rule for the scope "a.b" would open the scope "a-b". With the literal reading alone,
 // a restricting rule could cover less than it did in Pravega. The lower of both results avoids both faults.
-std::optional<Permission> lower_reading(std::span<const Rule> rules, std::string_view resource) {
+std::optional<Permission> lower_reading(std::span<const Rule> rules, std::string_view resource, Spelling spelling) {
     const std::optional<Permission> wide = first_match(rules, resource, Dots::kAnyCharacter);
     if (!wide || wide == Permission::kNone) return wide;
-    const std::optional<Permission> literal = first_match(rules, resource, Dots::kLiteral);
+    const std::optional<Permission> literal = first_match(rules, resource, dots_of(spelling));
     if (!literal || includes(*wide, *literal)) return literal;
     return includes(*literal, *wide) ? *wide : Permission::kNone;
 }
@@ -219,18 +234,13 @@ Result<Rule> Rule::parse(std::string_view text) {
 
 std::string Rule::to_string() const { return pattern + "," + std::string{permission_name(permission)}; }
 
-std::string Rule::as_resource() const {
-    std::string resource = with_escaped_group(pattern);
-    std::replace(resource.begin() + static_cast<std::ptrdiff_t>(name_start(resource, kBeforeStream)), resource.end(),
-                 '_', '.');
-    return resource;
-}
+std::string Rule::as_resource() const { return with_escaped_group(pattern); }
 
-std::optional<Permission> stated_permission(const Rules& rules, std::string_view resource) {
+std::optional<Permission> stated_permission(const Rules& rules, std::string_view resource, Spelling spelling) {
     std::optional<Permission> sum;
     for (auto begin = rules.begin(); begin != rules.end();) {
         const auto end = std::find_if(begin, rules.end(), [&](const Rule& rule) { return rule.role != begin->role; });
-        const std::optional<Permission> stated = lower_reading({begin, end}, resource);
+        const std::optional<Permission> stated = lower_reading({begin, end}, resource, spelling);
         if (stated == Permission::kNone && begin->role == 0) return stated;
         if (stated) sum = sum_of(sum.value_or(Permission::kNone), *stated);
         begin = end;
@@ -238,15 +248,26 @@ std::optional<Permission> stated_permission(const Rules& rules, std::string_view
     return sum;
 }
 
-Permission permission_on(const Rules& rules, std::string_view resource) {
-    return stated_permission(rules, resource).value_or(Permission::kNone);
+Permission permission_on(const Rules& rules, std::string_view resource, Spelling spelling) {
+    return stated_permission(rules, resource, spelling).value_or(Permission::kNone);
 }
 
-bool owns_by_prefix(const Rules& rules, std::string_view resource) {
+bool depends_on_spelling(const Rules& rules, std::string_view resource) {
+    // No name has a tilde, so only a wildcard matches it.
+    std::string neither{resource};
+    std::replace(neither.begin() + static_cast<std::ptrdiff_t>(name_start(resource, kBeforeStream)), neither.end(), '.',
+                 '~');
+    return neither != resource && std::ranges::any_of(rules, [&](const Rule& rule) {
+               return !takes_either_spelling(rule) && rule_matches(rule, resource, Dots::kOrUnderscore) &&
+                      !rule_matches(rule, neither, Dots::kLiteral);
+           });
+}
+
+bool owns_by_prefix(const Rules& rules, std::string_view resource, Spelling spelling) {
     const auto names_it = [&](const Rule& rule) {
-        return is_for_prefix(rule) && rule_matches(rule, resource, Dots::kLiteral);
+        return is_for_prefix(rule) && rule_matches(rule, resource, dots_of(spelling));
     };
-    return std::ranges::any_of(rules, names_it) && permission_on(rules, resource) == Permission::kReadUpdate;
+    return std::ranges::any_of(rules, names_it) && permission_on(rules, resource, spelling) == Permission::kReadUpdate;
 }
 
 bool may_create_stream(const Rules& rules, std::string_view scope, std::string_view stream) {
@@ -272,7 +293,9 @@ bool reserves_ids(const Rule& rule) {
 bool withdraws(const Rules& before, const Rules& after) {
     if (before == after) return false;
     const auto loses = [&](const std::string& resource) {
-        return !includes(permission_on(after, resource), permission_on(before, resource));
+        return std::ranges::any_of(std::array{Spelling::kExact, Spelling::kEither}, [&](Spelling spelling) {
+            return !includes(permission_on(after, resource, spelling), permission_on(before, resource, spelling));
+        });
     };
     std::vector<std::string> named;
     for (const Rule& rule : after) named.push_back(rule.as_resource());
@@ -321,7 +344,8 @@ std::string changed_effect(const Rule& rule, const Rules& rules) {
     const std::string_view name = std::string_view{rule.pattern}.substr(rule.pattern.find_last_of("/:") + 1);
     if (name.find_first_of("._*") == std::string_view::npos || !fits_in_scope(rule, "/stream:X")) return {};
     if (name.find('_') != std::string_view::npos)
-        return std::string{"it also applies to the topics of this name, and to streams that have '.' for its '_'"} +
+        return std::string{"it also applies to the topics of this name"} +
+               (takes_either_spelling(rule) ? ", and to streams that have '.' for its '_'" : "") +
                (is_for_prefix(rule) ? ", and allows creating them" : "");
     if (is_for_prefix(rule)) return "it also allows creating the streams and topics with this prefix";
     if (rule.permission != Permission::kReadUpdate && is_below_its_scope(rule, rules))

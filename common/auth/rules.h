@@ -23,7 +23,7 @@ inline constexpr std::string_view kRegistryScope = "_schemaregistry";
 inline constexpr std::string_view kEscapedInIds = "/:%,;*\\^$|?+()[]{}";
 
 // These functions do not check the names. A caller must refuse a name with '/' or ':', which could imitate another
-// resource.
+// resource. A topic's resource has the topic's exact name, and not that of its stream.
 std::string root_resource();                                                        // prn::/
 std::string scope_resource(std::string_view scope);                                 // prn::/scope:S
 std::string stream_resource(std::string_view scope, std::string_view stream);       // prn::/scope:S/stream:X
@@ -43,21 +43,28 @@ struct Rule {
     // Parses "<pattern>,<permission>". kInvalidArgument says what is wrong.
     static Result<Rule> parse(std::string_view text);
     std::string to_string() const;
-    // The pattern with its last name as resources spell it: a topic as its stream, and a group's id with escapes.
+    // The pattern with its last name as resources spell it: a group's id has escapes.
     std::string as_resource() const;
     bool operator==(const Rule&) const = default;
 };
 using Rules = std::vector<Rule>;
 
+// The topics "a_b" and "a.b" would both be the stream "a.b", so a stream's name does not tell which of them it is.
+// kEither gives what the user would have on a fitting one. It suits only a check that an exact one follows.
+enum class Spelling : std::uint8_t { kExact, kEither };
+
 // Returns the permission of the first rule that matches the whole resource, or kNone. READ and APPEND add up, unless
 // NONE stands between them. The permissions of roles add up too, unless the user's own rules say NONE.
-Permission permission_on(const Rules& rules, std::string_view resource);
+Permission permission_on(const Rules& rules, std::string_view resource, Spelling spelling = Spelling::kExact);
 // The same, but empty if no rule matches.
-std::optional<Permission> stated_permission(const Rules& rules, std::string_view resource);
+std::optional<Permission> stated_permission(const Rules& rules, std::string_view resource,
+                                            Spelling spelling = Spelling::kExact);
+// Whether the permission on this stream may depend on the exact name of its topic.
+bool depends_on_spelling(const Rules& rules, std::string_view resource);
 
 // Whether the user has READ_UPDATE on the resource, and has such a rule for a prefix of its name.
-bool owns_by_prefix(const Rules& rules, std::string_view resource);
-// Whether the rules allow creating a stream or topic with this name.
+bool owns_by_prefix(const Rules& rules, std::string_view resource, Spelling spelling = Spelling::kExact);
+// Whether the rules allow creating a stream or topic with this exact name.
 bool may_create_stream(const Rules& rules, std::string_view scope, std::string_view stream);
 // Whether a rule names this transactional id, or gives the user other ids of its scope. Only the rules count then.
 bool has_rules_for_id(const Rules& rules, std::string_view scope, std::string_view id);

@@ -43,8 +43,27 @@ Object Object::of_stream(const StreamName& name) {
         return of_table(name.scope, name.stream.substr(0, name.stream.size() - kTableSuffix.size()));
     }
     if (const auto group = stream::group_of(name)) return of_group(*group);
-    return {name.scope, auth::stream_resource(name.scope, stream::marked_by(name).value_or(name).stream),
-            !name.stream.starts_with('_')};
+    const StreamName served = stream::marked_by(name).value_or(name);
+    return {name.scope, auth::stream_resource(name.scope, served.stream), !name.stream.starts_with('_'), served};
+}
+std::vector<Object> Object::of_streams(const std::vector<StreamName>& names) {
+    std::vector<Object> objects;
+    for (const StreamName& name : names) objects.push_back(of_stream(name));
+    return objects;
+}
+Object Object::of_topic(const std::string& scope, const std::string& name) {
+    return {scope, auth::stream_resource(scope, name)};
+}
+
+Object Caller::spelled(const Object& object) const {
+    const auto found = object.stream ? spellings_.find(*object.stream) : spellings_.end();
+    if (found == spellings_.end()) return object;
+    return {object.scope, auth::stream_resource(object.scope, found->second), object.takes_appends};
+}
+
+bool Caller::needs_spelling(const Object& object) const {
+    return object.stream && !spellings_.contains(*object.stream) && identity_.user &&
+           auth::depends_on_spelling(identity_.user->rules, object.resource);
 }
 
 // A tenant's wildcard must not reach the system's own scopes. The registry's user has a rule that spells out its scope.
@@ -60,7 +79,10 @@ bool Caller::runs_registry(const std::string& scope) const {
 
 Permission Caller::permission_on(const Object& object) const {
     using enum Permission;
-    const Permission held = may_enter(object.scope) ? identity_.permission_on(object.resource) : kNone;
+    if (!may_enter(object.scope)) return kNone;
+    const Object known = spelled(object);
+    const Permission held =
+        identity_.permission_on(known.resource, known.stream ? auth::Spelling::kEither : auth::Spelling::kExact);
     if (object.takes_appends || held == kReadUpdate) return held;
     return includes(held, kRead) ? kRead : kNone;
 }
@@ -76,7 +98,7 @@ Error Caller::denied(const std::string& why) const {
 Result<void> Caller::need(Permission permission, const Object& object) const {
     if (includes(permission_on(object), permission)) return ok();
     if (permission == Permission::kAppend && !object.takes_appends) permission = Permission::kReadUpdate;
-    std::string why = "needs " + std::string{auth::permission_name(permission)} + " on " + object.resource;
+    std::string why = "needs " + std::string{auth::permission_name(permission)} + " on " + spelled(object).resource;
     if (!may_enter(object.scope)) why += ", and must be an administrator to use an internal scope";
     if (object.scope.empty() && permission == Permission::kReadUpdate)
         why += ", which 'millrace user grant --admin' gives";
@@ -124,6 +146,9 @@ Result<Allowance> Caller::check(const proto::ControllerMethod& row, const Subjec
 Result<Allowance> Caller::check_stream(const proto::ControllerMethod& row, const Subject& subject) const {
     const StreamName name{subject.scope, subject.name};
     MR_TRY_VOID(need(row.permission, Object::of_stream(name)));
+    // A conversion gives the stream this name, which may lie under another user's prefix.
+    if (subject.topic.find('_') != std::string::npos)
+        MR_TRY_VOID(need(row.permission, Object::of_topic(name.scope, subject.topic)));
     if (row.rule == Rule::kAsSubscriber)
         MR_TRY_VOID(need(to_use_groups_, Object::of_group(subject.subscriber.value())));
     Allowance allowance;
@@ -176,7 +201,8 @@ Result<Allowance> Caller::check_new_stream(const Subject& subject) const {
         MR_TRY_VOID(need(Permission::kReadUpdate, Object::of_group(*group)));
         return Allowance{};
     }
-    if (!name.stream.starts_with('_') && owns_by_prefix(Object::of_stream(name))) return Allowance{};
+    const Object created = Object::of_topic(name.scope, subject.topic.empty() ? name.stream : subject.topic);
+    if (!name.stream.starts_with('_') && owns_by_prefix(created)) return Allowance{};
     MR_TRY_VOID(need(Permission::kReadUpdate, Object::of_scope(name.scope)));
     if (group || stream::marked_by(name)) MR_TRY_VOID(need(Permission::kReadUpdate, Object::of_stream(name)));
     return Allowance{};

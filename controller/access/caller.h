@@ -4,6 +4,7 @@
 // cannot show whether an object exists. All errors are kPermissionDenied. Values; any thread.
 #pragma once
 
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -21,13 +22,18 @@ struct Object {
     std::string scope;
     std::string resource;
     bool takes_appends = true;  // not watermarks, though they have the resource of their stream
+    // Set if `resource` has the name of this stream, which may be a topic of another spelling.
+    std::optional<StreamName> stream{};
 
     static Object root();
     static Object of_scope(const std::string& scope);
     static Object of_table(const std::string& scope, const std::string& table);
     static Object of_group(const stream::ReaderGroupName& group);
     // For an internal stream, returns the object that it serves.
-    static Object of_stream(const StreamName& stream);
+    static Object of_stream(const StreamName& name);
+    static std::vector<Object> of_streams(const std::vector<StreamName>& names);
+    // A stream or a topic of exactly this name.
+    static Object of_topic(const std::string& scope, const std::string& name);
 };
 
 // The outcome of a check that passed.
@@ -46,6 +52,11 @@ public:
 
     const auth::Identity& identity() const { return identity_; }
 
+    // Until set_spelling() has given a stream's exact name, the checks assume the one that suits the user. So a call
+    // may run only after a check in which no object needs_spelling().
+    bool needs_spelling(const Object& object) const;
+    void set_spelling(const StreamName& stream, std::string name) { spellings_[stream] = std::move(name); }
+
     Permission permission_on(const Object& object) const;
     Result<void> need(Permission permission, const Object& object) const;
 
@@ -56,6 +67,7 @@ public:
                               const GroupStreams& stored) const;
 
 private:
+    Object spelled(const Object& object) const;
     bool may_enter(const std::string& scope) const;
     bool owns_by_prefix(const Object& object) const;
     bool runs_registry(const std::string& scope) const;
@@ -68,6 +80,7 @@ private:
 
     auth::Identity identity_;
     Permission to_use_groups_;
+    std::map<StreamName, std::string> spellings_;
 };
 
 }  // namespace millrace::controller::access

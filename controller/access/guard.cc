@@ -85,7 +85,7 @@ public:
         // Besides these two, handlers read only the headers that nodes send to each other, which a user must not forge.
         std::erase_if(request.metadata,
                       [](const auto& one) { return one.first != "host" && one.first != "user-agent"; });
-        const Caller caller{std::move(*identity), self->options_.to_use_groups};
+        Caller caller{std::move(*identity), self->options_.to_use_groups};
         co_return co_await self->handle_for(caller, *row, std::move(request));
     }
 
@@ -95,8 +95,7 @@ private:
         return run_audited(row, handlers_.at(row.path()), std::move(request), user);
     }
 
-    Task<Result<std::string>> handle_for(const Caller& caller, const proto::ControllerMethod& row,
-                                         rpc::Request request) {
+    Task<Result<std::string>> handle_for(Caller& caller, const proto::ControllerMethod& row, rpc::Request request) {
         const std::string peer = request.peer;
         const Result<Subject> subject = subject_of(row, request.body);
         if (!subject) co_return refused(caller, row, request, subject.error());
@@ -114,24 +113,27 @@ private:
                         {"object", described(*subject)}, {"outcome", outcome_of(row, reply)}, {"peer", peer});
         }
         // The reply describes any stream that has the name already.
-        if (reply && row.name == "createCopy" &&
-            caller.permission_on(Object::of_stream({subject->scope, subject->name})) < Permission::kRead)
-            reply->clear();
+        if (reply && row.name == "createCopy") {
+            const Object stream = Object::of_stream({subject->scope, subject->name});
+            MR_CO_TRY_VOID(co_await learn_spellings(handlers_, caller, std::vector{stream}));
+            if (caller.permission_on(stream) < Permission::kRead) reply->clear();
+        }
         if (reply && !token->empty()) *reply += token_field(row, *token);
         co_return reply;
     }
 
     // Returns the token for the reply, or "". Its life counts from the check of the rules, so that a slow call does not
     // extend the access of a user who is removed meanwhile.
-    Task<Result<std::string>> authorize(const Caller& caller, const proto::ControllerMethod& row,
+    Task<Result<std::string>> authorize(Caller& caller, const proto::ControllerMethod& row,
                                         const Subject& subject) const {
         const auth::Identity& identity = caller.identity();
-        MR_CO_TRY(const Allowance allowance, caller.check(row, subject));
+        MR_CO_TRY(Allowance allowance, caller.check(row, subject));
         const WallTime not_after = std::min(tokens_.end_of_life(), identity.expires.value_or(WallTime::max()));
         // Limits come before the checks that cost reads of metadata.
         const bool is_stranger = row.name == "findSchemas" && !may_find_schemas(caller, subject.scope);
         if (options_.admit && !subject.scope.empty() && !is_stranger)
             MR_CO_TRY_VOID(co_await options_.admit(subject.scope));
+        MR_CO_TRY_VOID(co_await check_spellings(caller, row, subject, allowance));
         // The state stream comes first. A group is created together with it, so the next check cannot miss a new group.
         MR_CO_TRY(const std::vector<auth::Grant> grants, co_await existing_grants(handlers_, row, subject, allowance));
         if (allowance.borrowed_group && row.request == "BookmarkRequest" && !subject.of_reader) {
@@ -144,6 +146,24 @@ private:
         }
         if (grants.empty()) co_return std::string{};
         co_return tokens_.issue(identity.name(), grants, not_after);
+    }
+
+    // Repeats the check of the rules with the exact names of the call's topics, if these matter for the user.
+    Task<Result<void>> check_spellings(Caller& caller, const proto::ControllerMethod& row, const Subject& subject,
+                                       Allowance& allowance) const {
+        std::vector<Object> objects = Object::of_streams(subject.group.streams);
+        for (const StreamName& name : subject.written) objects.push_back(Object::of_stream(name));
+        const bool is_about_stream = row.resource == proto::Resource::kStream && row.rule != proto::Rule::kBySubject;
+        if (is_about_stream) objects.push_back(Object::of_stream({subject.scope, subject.name}));
+        if (std::ranges::none_of(objects, [&](const Object& one) { return caller.needs_spelling(one); }))
+            co_return ok();
+
+        MR_CO_TRY(const bool has_all, co_await learn_spellings(handlers_, caller, std::move(objects)));
+        // Another user may create the stream before the handler runs, or while a token for it lives.
+        if (!has_all && is_about_stream && row.name != "checkStreamExists")
+            co_return Error{ErrorCode::kNotFound, "no stream '" + described(subject) + "'"};
+        MR_CO_TRY(allowance, caller.check(row, subject));
+        co_return ok();
     }
 
     Error refused(const Caller& caller, const proto::ControllerMethod& row, const rpc::Request& request, Error error) {

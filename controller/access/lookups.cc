@@ -9,6 +9,7 @@
 #include "controller/store/bookmark_store.h"
 #include "controller/store/buckets.h"
 #include "proto/controller/bookmark_calls.h"
+#include "proto/controller/refusal_reason.h"
 #include "proto/records/topic_calls.pb.h"
 
 namespace millrace::controller::access {
@@ -52,7 +53,7 @@ store::BucketedPath path_of(const pb::KeyValueTableInfo& info) {
 // the list, so only the end may be empty. The handler's continuation token holds the page's last name, which may be
 // unwanted, so this function replaces it.
 template <class Request, class Reply>
-Task<Result<Reply>> next_page(const Handlers& handlers, std::string path, Request request,
+Task<Result<Reply>> next_page(const Handlers& handlers, Caller& caller, std::string path, Request request,
                               const std::function<bool(const Object&)>& wanted) {
     const std::string first_token = request.continuationtoken().token();
     while (true) {
@@ -63,6 +64,9 @@ Task<Result<Reply>> next_page(const Handlers& handlers, std::string path, Reques
             page.mutable_continuationtoken()->set_token(first_token);
             co_return page;
         }
+        std::vector<Object> objects;
+        for (const auto& entry : entries) objects.push_back(object_of(entry));
+        MR_CO_TRY_VOID(co_await learn_spellings(handlers, caller, std::move(objects)));
         const auto unwanted = [&wanted](const auto& entry) { return !wanted(object_of(entry)); };
         entries.erase(std::remove_if(entries.begin(), entries.end(), unwanted), entries.end());
         if (!entries.empty()) {
@@ -74,14 +78,14 @@ Task<Result<Reply>> next_page(const Handlers& handlers, std::string path, Reques
 }
 
 template <class Request, class Reply>
-Task<Result<std::string>> readable_page(const Handlers& handlers, const Caller& caller, std::string path,
-                                        std::string body) {
+Task<Result<std::string>> readable_page(const Handlers& handlers, Caller& caller, std::string path, std::string body) {
     Request request;
     if (!request.ParseFromString(body)) co_return Error{ErrorCode::kInvalidArgument, "the request is malformed"};
     const std::function<bool(const Object&)> readable = [&caller](const Object& object) {
         return caller.permission_on(object) >= Permission::kRead;
     };
-    MR_CO_TRY(const Reply page, co_await next_page<Request, Reply>(handlers, path, std::move(request), readable));
+    MR_CO_TRY(const Reply page,
+              co_await next_page<Request, Reply>(handlers, caller, path, std::move(request), readable));
     co_return page.SerializeAsString();
 }
 
@@ -97,25 +101,28 @@ bool has_no_bookmark(const Error& error) {
 }
 
 template <class Request, class Reply>
-Task<Result<void>> check_all(const Handlers& handlers, const Caller& caller, std::string path, std::string scope) {
+Task<Result<void>> check_all(const Handlers& handlers, Caller& caller, std::string path, std::string scope) {
     Request request;
     request.mutable_scope()->set_scope(scope);
     const std::function<bool(const Object&)> is_protected = [&caller](const Object& object) {
         return caller.permission_on(object) < Permission::kReadUpdate;
     };
-    MR_CO_TRY(Reply page, co_await next_page<Request, Reply>(handlers, path, request, is_protected));
+    MR_CO_TRY(Reply page, co_await next_page<Request, Reply>(handlers, caller, path, request, is_protected));
     if (page.status() == Reply::FAILURE) co_return Error{ErrorCode::kUnavailable, "cannot list the scope " + scope};
     if (entries_of(page).empty()) co_return ok();
     co_return lacks_whole_scope(caller, scope);
 }
 
-Task<Result<std::string>> readable_rates(const Handlers& handlers, const Caller& caller, std::string body) {
+Task<Result<std::string>> readable_rates(const Handlers& handlers, Caller& caller, std::string body) {
     rpc::Request call;
     call.method = cluster::kRatesMethod;
     call.body = std::move(body);
     const rpc::Handler& handler = handlers.at(call.method);
     MR_CO_TRY(const std::string reply, co_await handler(std::move(call)));
     MR_CO_TRY(cluster::Rates rates, cluster::decode_rates(reply));
+    std::vector<Object> objects;
+    for (const cluster::Rates::Stream& one : rates.streams) objects.push_back(Object::of_stream(one.stream));
+    MR_CO_TRY_VOID(co_await learn_spellings(handlers, caller, std::move(objects)));
     std::erase_if(rates.streams, [&caller](const cluster::Rates::Stream& one) {
         return caller.permission_on(Object::of_stream(one.stream)) < Permission::kRead;
     });
@@ -123,7 +130,7 @@ Task<Result<std::string>> readable_rates(const Handlers& handlers, const Caller&
 }
 
 // Like next_page(), it returns no token that names a stream which the caller may not read.
-Task<Result<std::string>> readable_topics(const Handlers& handlers, const Caller& caller, std::string path,
+Task<Result<std::string>> readable_topics(const Handlers& handlers, Caller& caller, std::string path,
                                           std::string body) {
     records::TopicsRequest request;
     if (!request.ParseFromString(body)) co_return Error{ErrorCode::kInvalidArgument, "the request is malformed"};
@@ -134,7 +141,7 @@ Task<Result<std::string>> readable_topics(const Handlers& handlers, const Caller
         request.set_token(page.token());
         for (records::Topic& topic : *page.mutable_topics()) {
             const StreamName stream{request.scope(), stream_of_topic(topic.name())};
-            if (caller.permission_on(Object::of_stream(stream)) < Permission::kRead) continue;
+            if (caller.permission_on(Object::of_topic(request.scope(), topic.name())) < Permission::kRead) continue;
             *readable.add_topics() = std::move(topic);
             if (!page.token().empty()) readable.set_token(store::token_after(store::stream_path(stream)));
         }
@@ -149,7 +156,8 @@ GroupStreams streams_in(const records::Bookmark& bookmark) {
 }
 
 // Like next_page(), it returns no token that names an unwanted bookmark.
-Task<Result<records::Bookmarks>> next_bookmarks(const Handlers& handlers, records::BookmarksRequest request,
+Task<Result<records::Bookmarks>> next_bookmarks(const Handlers& handlers, Caller& caller,
+                                                records::BookmarksRequest request,
                                                 std::function<bool(const records::Bookmark&)> wanted) {
     records::Bookmarks found;
     do {
@@ -157,6 +165,7 @@ Task<Result<records::Bookmarks>> next_bookmarks(const Handlers& handlers, record
         MR_CO_TRY_VOID(co_await look_up(handlers, std::string{proto::kListBookmarksMethod}, request, page));
         request.set_token(page.token());
         for (const records::Bookmark& one : page.bookmarks()) {
+            MR_CO_TRY_VOID(co_await learn_spellings(handlers, caller, Object::of_streams(streams_in(one).streams)));
             if (!wanted(one)) continue;
             *found.add_bookmarks() = one;
             if (page.token().empty()) continue;
@@ -167,7 +176,7 @@ Task<Result<records::Bookmarks>> next_bookmarks(const Handlers& handlers, record
     co_return found;
 }
 
-Task<Result<std::string>> readable_bookmarks(const Handlers& handlers, const Caller& caller,
+Task<Result<std::string>> readable_bookmarks(const Handlers& handlers, Caller& caller,
                                              const proto::ControllerMethod& row, std::string body) {
     records::BookmarksRequest request;
     if (!request.ParseFromString(body)) co_return Error{ErrorCode::kInvalidArgument, "the request is malformed"};
@@ -177,17 +186,17 @@ Task<Result<std::string>> readable_bookmarks(const Handlers& handlers, const Cal
         return permission == Permission::kReadUpdate ||
                (permission == Permission::kRead && caller.check_stored(row, name, streams_in(one)).ok());
     };
-    MR_CO_TRY(const records::Bookmarks page, co_await next_bookmarks(handlers, request, is_readable));
+    MR_CO_TRY(const records::Bookmarks page, co_await next_bookmarks(handlers, caller, request, is_readable));
     co_return page.SerializeAsString();
 }
 
-Task<Result<void>> check_all_bookmarks(const Handlers& handlers, const Caller& caller, std::string scope) {
+Task<Result<void>> check_all_bookmarks(const Handlers& handlers, Caller& caller, std::string scope) {
     records::BookmarksRequest request;
     request.set_scope(scope);
     const auto is_protected = [&](const records::Bookmark& one) {
         return caller.permission_on(Object::of_group({scope, one.name()})) < Permission::kReadUpdate;
     };
-    const Result<records::Bookmarks> page = co_await next_bookmarks(handlers, request, is_protected);
+    const Result<records::Bookmarks> page = co_await next_bookmarks(handlers, caller, request, is_protected);
     if (!page) co_return has_no_bookmark(page.error()) ? ok() : page.error();
     if (page->bookmarks().empty()) co_return ok();
     co_return lacks_whole_scope(caller, scope);
@@ -199,8 +208,23 @@ Task<Result<std::string>> no_such_list(std::string path) {
 
 }  // namespace
 
-Task<Result<std::string>> list_readable(const Handlers& handlers, const Caller& caller,
-                                        const proto::ControllerMethod& row, std::string body) {
+Task<Result<bool>> learn_spellings(const Handlers& handlers, Caller& caller, std::vector<Object> objects) {
+    bool has_all = true;
+    for (const Object& object : objects) {
+        if (!caller.needs_spelling(object)) continue;
+        pb::StreamConfig config;
+        const Result<void> found = co_await look_up(handlers, proto::controller_method("getStreamConfiguration"),
+                                                    service::to_info(*object.stream), config);
+        if (!found && !found.error().is(ErrorCode::kNotFound)) co_return found.error();
+        const std::string topic = proto::topic_name(config);
+        if (found) caller.set_spelling(*object.stream, topic.empty() ? object.stream->stream : topic);
+        has_all = has_all && found;
+    }
+    co_return has_all;
+}
+
+Task<Result<std::string>> list_readable(const Handlers& handlers, Caller& caller, const proto::ControllerMethod& row,
+                                        std::string body) {
     if (row.request == "ScopesRequest") {
         return readable_page<pb::ScopesRequest, pb::ScopesResponse>(handlers, caller, row.path(), std::move(body));
     }
@@ -252,8 +276,8 @@ Task<Result<std::vector<auth::Grant>>> existing_grants(const Handlers& handlers,
     co_return grants;
 }
 
-Task<Result<void>> check_stored_group(const Handlers& handlers, const Caller& caller,
-                                      const proto::ControllerMethod& row, stream::ReaderGroupName group) {
+Task<Result<void>> check_stored_group(const Handlers& handlers, Caller& caller, const proto::ControllerMethod& row,
+                                      stream::ReaderGroupName group) {
     pb::ReaderGroupInfo request;
     request.set_scope(group.scope);
     request.set_readergroup(group.group);
@@ -264,22 +288,25 @@ Task<Result<void>> check_stored_group(const Handlers& handlers, const Caller& ca
         co_return Error{ErrorCode::kUnavailable, "cannot read the reader group " + group.to_string()};
     }
     MR_CO_TRY(const GroupStreams stored, streams_of(reply.config()));
+    MR_CO_TRY_VOID(co_await learn_spellings(handlers, caller, Object::of_streams(stored.streams)));
     co_return caller.check_stored(row, group, stored);
 }
 
-Task<Result<void>> check_stored_bookmark(const Handlers& handlers, const Caller& caller,
-                                         const proto::ControllerMethod& row, stream::ReaderGroupName bookmark) {
+Task<Result<void>> check_stored_bookmark(const Handlers& handlers, Caller& caller, const proto::ControllerMethod& row,
+                                         stream::ReaderGroupName bookmark) {
     records::BookmarkRequest request;
     request.set_scope(bookmark.scope);
     request.set_name(bookmark.group);
     records::Bookmark reply;
     const Result<void> found = co_await look_up(handlers, std::string{proto::kDescribeBookmarkMethod}, request, reply);
     if (!found) co_return has_no_bookmark(found.error()) ? ok() : found;
-    co_return caller.check_stored(row, bookmark, streams_in(reply));
+    const GroupStreams stored = streams_in(reply);
+    MR_CO_TRY_VOID(co_await learn_spellings(handlers, caller, Object::of_streams(stored.streams)));
+    co_return caller.check_stored(row, bookmark, stored);
 }
 
 // The list of streams includes the state streams of the reader groups.
-Task<Result<void>> check_whole_scope(const Handlers& handlers, const Caller& caller, std::string scope) {
+Task<Result<void>> check_whole_scope(const Handlers& handlers, Caller& caller, std::string scope) {
     MR_CO_TRY_VOID(co_await check_all<pb::StreamsInScopeRequest, pb::StreamsInScopeResponse>(
         handlers, caller, proto::controller_method("listStreamsInScope"), scope));
     MR_CO_TRY_VOID(co_await check_all_bookmarks(handlers, caller, scope));

@@ -15,9 +15,12 @@ namespace millrace::controller::access {
 
 using Handlers = std::map<std::string, rpc::Handler>;
 
+// Tells the caller the exact names that it needs for these objects. Returns false if such a stream is missing.
+Task<Result<bool>> learn_spellings(const Handlers& handlers, Caller& caller, std::vector<Object> objects);
+
 // Answers a call whose rule is kListsReadable.
-Task<Result<std::string>> list_readable(const Handlers& handlers, const Caller& caller,
-                                        const proto::ControllerMethod& row, std::string body);
+Task<Result<std::string>> list_readable(const Handlers& handlers, Caller& caller, const proto::ControllerMethod& row,
+                                        std::string body);
 
 // Returns the grants that the stored objects justify. A token for a missing object would let its holder store data that
 // no call lists or deletes, and that the object's later owner inherits. So a grant for a missing stream allows only
@@ -26,14 +29,14 @@ Task<Result<std::vector<auth::Grant>>> existing_grants(const Handlers& handlers,
                                                        const Subject& subject, const Allowance& allowance);
 
 // Applies Caller::check_stored() to the group, if it exists.
-Task<Result<void>> check_stored_group(const Handlers& handlers, const Caller& caller,
-                                      const proto::ControllerMethod& row, stream::ReaderGroupName group);
+Task<Result<void>> check_stored_group(const Handlers& handlers, Caller& caller, const proto::ControllerMethod& row,
+                                      stream::ReaderGroupName group);
 
 // The same for the streams in which the bookmark has positions.
-Task<Result<void>> check_stored_bookmark(const Handlers& handlers, const Caller& caller,
-                                         const proto::ControllerMethod& row, stream::ReaderGroupName bookmark);
+Task<Result<void>> check_stored_bookmark(const Handlers& handlers, Caller& caller, const proto::ControllerMethod& row,
+                                         stream::ReaderGroupName bookmark);
 
 // Checks that the caller has READ_UPDATE on every stream, reader group, bookmark and table of the scope.
-Task<Result<void>> check_whole_scope(const Handlers& handlers, const Caller& caller, std::string scope);
+Task<Result<void>> check_whole_scope(const Handlers& handlers, Caller& caller, std::string scope);
 
 }  // namespace millrace::controller::access

@@ -19,15 +19,15 @@ bool counts_as_scope(const Caller& caller, const std::string& scope, const std::
     if (name.empty()) return true;
     if (name.find('_') == std::string::npos || caller.permission_on(Object::of_scope(scope)) < on_scope) return false;
     const auto& user = caller.identity().user;
-    return !user || auth::stated_permission(user->rules, auth::stream_resource(scope, stream_of_topic(name)))
-                            .value_or(on_scope) >= on_scope;
+    return !user ||
+           auth::stated_permission(user->rules, auth::stream_resource(scope, name)).value_or(on_scope) >= on_scope;
 }
 
 // A name of "" stands for the scope.
 Result<void> need_on_subject(const Caller& caller, const std::string& scope, const std::string& name,
                              Permission on_scope, Permission on_stream) {
     if (counts_as_scope(caller, scope, name, on_scope)) return caller.need(on_scope, Object::of_scope(scope));
-    return caller.need(on_stream, Object::of_stream({scope, stream_of_topic(name)}));
+    return caller.need(on_stream, Object::of_topic(scope, name));
 }
 
 Result<schemas::Request> parse_schema_request(const std::string& body) {

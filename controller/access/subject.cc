@@ -140,7 +140,9 @@ Result<Subject> find_in(const records::BookmarksRequest& request) {
 
 Result<Subject> find_in(const records::TopicRequest& request) {
     MR_TRY_VOID(check_topic_name(request.topic()));
-    return named(request.scope(), "stream", stream_of_topic(request.topic()));
+    MR_TRY(Subject subject, named(request.scope(), "stream", stream_of_topic(request.topic())));
+    subject.topic = request.topic();
+    return subject;
 }
 Result<Subject> find_in(const records::TopicsRequest& request) {
     pb::ScopeInfo scope;

@@ -27,6 +27,7 @@ struct GroupStreams {
 struct Subject {
     std::string scope;  // empty if the call concerns no single scope
     std::string name;   // of a stream, table or reader group; empty if the call concerns none
+    std::string topic;  // as a request for a topic spells it
     pb::StreamInfo::AccessOperation operation = pb::StreamInfo::UNSPECIFIED;
     bool one_fixed_segment = false;  // of a stream's configuration
     GroupStreams group;

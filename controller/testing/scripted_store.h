@@ -15,6 +15,7 @@
 #include "common/runtime/runtime.h"
 #include "common/transport/connection.h"
 #include "common/wire/messages.h"
+#include "common/wire/partitions.h"
 
 namespace millrace::controller {
 
@@ -77,7 +78,7 @@ private:
             Result<std::vector<wire::Frame>> frames = co_await connection->receive();
             if (!frames) co_return;
             for (const wire::Frame& frame : *frames) {
-                Result<wire::Message> message = wire::decode(frame);
+                Result<wire::Message> message = decode(frame);
                 if (!message) co_return;
                 std::optional<wire::Message> reply = answer(*message);
                 if (!reply) continue;
@@ -95,6 +96,16 @@ private:
                 send(*connection, *reply);
             }
         }
+    }
+
+    // A topic's segment counts as a plain one.
+    static Result<wire::Message> decode(const wire::Frame& frame) {
+        if (frame.type != wire::CreatePartitionSegment::kType) return wire::decode(frame);
+        MR_TRY(const auto of_topic, wire::decode_create_partition_segment(frame.payload));
+        wire::CreateSegment plain;
+        plain.request_id = of_topic.request_id;
+        plain.segment = of_topic.segment;
+        return wire::Message{plain};
     }
 
     static void send(transport::Connection& connection, const wire::Message& message) {

@@ -117,11 +117,11 @@ std::string scope_to_charge(const Job& job) {
     if (!job.caller) return scope;
     std::string stream = header_of(job.path, "stream");
     if (may_name_topic(stream)) stream = stream_of_topic(stream);
+    const Permission held = job.caller->permission_on(auth::stream_resource(scope, stream), auth::Spelling::kEither);
     // A reader's appends would hold the writers' places until their bodies have arrived.
-    if (job.match.handle == append_events)
-        return job.caller->may(Permission::kAppend, auth::stream_resource(scope, stream)) ? scope : "";
+    if (job.match.handle == append_events) return includes(held, Permission::kAppend) ? scope : "";
     if (job.caller->may(Permission::kRead, auth::scope_resource(scope))) return scope;
-    return !stream.empty() && job.caller->may(Permission::kDescribe, auth::stream_resource(scope, stream)) ? scope : "";
+    return !stream.empty() && includes(held, Permission::kDescribe) ? scope : "";
 }
 
 Result<void> decode_target(Job& job, const std::string& query) {

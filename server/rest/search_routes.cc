@@ -67,7 +67,8 @@ Task<Result<std::vector<Name>>> with_granted(Call& call, Result<std::vector<Name
         const std::size_t at = rule.pattern.find(middle);
         if (!rule.pattern.starts_with(start) || at == std::string::npos) continue;
         const std::string scope = rule.pattern.substr(start.size(), at - start.size());
-        const std::string name = rule.as_resource().substr(at + middle.size());
+        std::string name = rule.as_resource().substr(at + middle.size());
+        if (kind == "stream") name = stream_of_topic(name);
         if (check_user_name("scope", scope) && check_user_name(kind, name) && (wanted.empty() || wanted == scope) &&
             call.caller->may(Permission::kRead, rule.as_resource()) &&
             !call.caller->may(Permission::kRead, auth::scope_resource(scope))) {
@@ -131,7 +132,8 @@ Json recent_throughput(const Call& call, const std::vector<cluster::Rates::Strea
         double sum = sees_all ? sample.others : 0;
         for (const auto& [stream, rate] : sample.busiest) {
             const bool may_read =
-                !call.caller || call.caller->may(Permission::kRead, auth::stream_resource(stream.scope, stream.stream));
+                !call.caller || call.caller->may(Permission::kRead, auth::stream_resource(stream.scope, stream.stream),
+                                                 auth::Spelling::kEither);
             if (may_read && std::ranges::binary_search(rows, stream, {}, &cluster::Rates::Stream::stream)) sum += rate;
         }
         recent.push_back({{"time_ms", sample.time_ms}, {"bytes_per_second", sum}});

@@ -26,7 +26,8 @@ Result<void> check_transfer(const Call& call, Permission permission, std::initia
     MR_TRY_VOID(check_user_name("stream", stream.stream));
     if (!call.caller) return ok();
     const std::string resource = auth::stream_resource(stream.scope, stream.stream);
-    if (call.caller->may(permission, resource)) return ok();
+    // The controller checks a topic's exact name, before it gives a token.
+    if (call.caller->may(permission, resource, auth::Spelling::kEither)) return ok();
     const std::string user{call.caller->name()};
     const std::string why =
         "user '" + user + "' needs " + std::string{auth::permission_name(permission)} + " on " + resource;
