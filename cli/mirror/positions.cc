@@ -303,6 +303,8 @@ Task<Result<void>> Positions::store_bookmark(Owner bookmark, Cuts cuts, Known& k
             position.add_offsets(offset);
         }
     }
+    // The program that goes on here after a failover becomes the owner.
+    request.set_for_others(true);
     const auto call = [&](const char* name) {
         return call_for_bookmark<records::BookmarkReply>(target, name, request.SerializeAsString());
     };

@@ -43,6 +43,15 @@ struct Identity {
     bool may(Permission permission, std::string_view resource, Spelling spelling = Spelling::kExact) const {
         return includes(permission_on(resource, spelling), permission);
     }
+    // Whether the caller counts as the owner of a group or bookmark, whose record names `owner` or nobody.
+    bool owns_group(std::string_view resource, std::string_view owner) const {
+        return node || (user && (user->name == owner || gives_group(user->rules, resource)));
+    }
+    // Explains a refusal for that reason.
+    std::string why_not_owner(std::string_view resource) const {
+        return "user '" + std::string{name()} + "' is not the owner, and so needs READ_UPDATE on " +
+               std::string{resource} + ", which 'millrace user grant --group' gives";
+    }
     bool administrator() const { return may(Permission::kReadUpdate, root_resource()); }
 };
 

@@ -98,6 +98,18 @@ TEST(Rules, WithAWildcardGrantOnlyTheirOwnSpelling) {
     EXPECT_TRUE(withdraws(rules_of("prn::/scope:k/stream:pay_*,READ"), rules_of("prn::/scope:k/stream:pay.*,READ")));
 }
 
+TEST(Rules, ForAllGroupsGiveNoneAway) {
+    const auto gives = [](const std::string& rules) {
+        return gives_group(rules_of("prn::" + rules), reader_group_resource("s", "billing"));
+    };
+    for (const char* rules : {"*,READ_UPDATE", "/scope:s/reader-group:billing,READ", "/scope:*/reader-group:b*,READ",
+                              "*,READ;prn::/scope:s/reader-group:billing,READ"})
+        EXPECT_TRUE(gives(rules)) << rules;
+    for (const char* rules : {"*,READ", "/scope:s/*,READ", "/scope:s/reader-group:*,READ", "/scope:s/.*,READ",
+                              "/scope:s/reader-group:.*,READ", "*,NONE;prn::/scope:s/reader-group:billing,READ"})
+        EXPECT_FALSE(gives(rules)) << rules;
+}
+
 TEST(Rules, NameAKafkaGroupAsItsUsersDo) {
     for (const std::string id : {"a:b/5%", "a%3Ab%2F5%25", "a%3ab%2f5%25", "a:*", "a%*"})
         EXPECT_EQ(under(reader_group_resource("k", id) + ",READ", reader_group_resource("k", "a%3ab%2f5%25")), kRead)

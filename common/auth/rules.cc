@@ -270,6 +270,18 @@ bool owns_by_prefix(const Rules& rules, std::string_view resource, Spelling spel
     return std::ranges::any_of(rules, names_it) && permission_on(rules, resource, spelling) == Permission::kReadUpdate;
 }
 
+bool gives_group(const Rules& rules, std::string_view resource) {
+    // No group's resource has a blank, so only a wildcard matches it.
+    const std::string any_group = std::string{resource.substr(0, name_start(resource, kBeforeGroup))} + " ";
+    const auto names_it = [&](const Rule& rule) {
+        return includes(rule.permission, Permission::kRead) && rule_matches(rule, resource, Dots::kLiteral) &&
+               !rule_matches(rule, any_group, Dots::kLiteral);
+    };
+    const Permission held = permission_on(rules, resource);
+    return held == Permission::kReadUpdate ||
+           (includes(held, Permission::kRead) && std::ranges::any_of(rules, names_it));
+}
+
 bool may_create_stream(const Rules& rules, std::string_view scope, std::string_view stream) {
     return permission_on(rules, scope_resource(scope)) == Permission::kReadUpdate ||
            owns_by_prefix(rules, stream_resource(scope, stream));

@@ -64,6 +64,9 @@ bool depends_on_spelling(const Rules& rules, std::string_view resource);
 
 // Whether the user has READ_UPDATE on the resource, and has such a rule for a prefix of its name.
 bool owns_by_prefix(const Rules& rules, std::string_view resource, Spelling spelling = Spelling::kExact);
+// Whether the rules let their user treat this group as its own: by READ_UPDATE, or by READ from a rule that is not for
+// all groups.
+bool gives_group(const Rules& rules, std::string_view resource);
 // Whether the rules allow creating a stream or topic with this exact name.
 bool may_create_stream(const Rules& rules, std::string_view scope, std::string_view stream);
 // Whether a rule names this transactional id, or gives the user other ids of its scope. Only the rules count then.

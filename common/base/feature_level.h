@@ -88,6 +88,8 @@ inline constexpr Feature kLanes{kFifthLevel};
 
 // A container remembers the objects that long-term storage refuses to read.
 inline constexpr Feature kRefusedObjects{6};
+// Groups and bookmarks record the user to whom they belong.
+inline constexpr Feature kOwners{6};
 
 }  // namespace feature
 

@@ -16,6 +16,7 @@ protected:
         call("admin", "createScope", scope_).value();
         request_.set_scope("s");
         request_.set_name("b");
+        request_.set_for_others(true);
         *request_.mutable_version() =
             call<records::BookmarkReply>("admin", proto::kOpenBookmarkMethod, request_)->version();
         with_position_ = request_;
@@ -48,6 +49,24 @@ TEST_F(GuardedBookmarks, ACommitReadsItsPositionsAndWritesItsTransactions) {
     EXPECT_FALSE(may_commit("NONE", "READ_UPDATE"));
     EXPECT_FALSE(may_commit("READ", "READ"));
     EXPECT_TRUE(may_commit("READ", "READ_UPDATE"));
+}
+
+TEST_F(GuardedBookmarks, BelongToTheirFirstReader) {
+    for (const char* user : {"ann", "bob"}) set_user(user, kUsesGroups + std::string{"prn::/scope:t/*,READ"});
+    call("admin", proto::kCommitBookmarkMethod, with_position_).value();
+    EXPECT_TRUE(is_denied(proto::kDeleteBookmarkMethod, request_));
+    request_.set_for_others(false);
+    request_.set_user("ann");
+    for (const char* name : {"b", "new"}) {
+        request_.set_name(name);
+        call("bob", proto::kOpenBookmarkMethod, request_).value();
+        EXPECT_TRUE(is_denied(proto::kOpenBookmarkMethod, request_)) << name;
+        EXPECT_TRUE(is_denied(proto::kCommitBookmarkMethod, request_)) << name;
+        EXPECT_TRUE(is_denied(proto::kDeleteBookmarkMethod, request_)) << name;
+        EXPECT_FALSE(is_denied(proto::kDescribeBookmarkMethod, request_)) << name;
+        call("admin", proto::kOpenBookmarkMethod, request_).value();
+        EXPECT_TRUE(call("bob", proto::kDeleteBookmarkMethod, request_).ok()) << name;
+    }
 }
 
 TEST_F(GuardedBookmarks, OfOtherPeoplesStreamsAreOutOfReach) {

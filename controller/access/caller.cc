@@ -238,4 +238,15 @@ Result<void> Caller::check_stored(const proto::ControllerMethod& row, const stre
                   ", or READ_UPDATE on " + Object::of_group(group).resource);
 }
 
+Result<void> Caller::check_owner(const stream::ReaderGroupName& group, const GroupStreams& stored,
+                                 const std::string& owner) const {
+    const std::string resource = Object::of_group(group).resource;
+    const auto may_delete = [&](const StreamName& name) {
+        return permission_on(Object::of_stream(name)) == Permission::kReadUpdate;
+    };
+    if (identity_.owns_group(resource, owner)) return ok();
+    if (!stored.streams.empty() && std::ranges::all_of(stored.streams, may_delete)) return ok();
+    return Error{ErrorCode::kPermissionDenied, identity_.why_not_owner(resource)};
+}
+
 }  // namespace millrace::controller::access

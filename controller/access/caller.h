@@ -65,6 +65,10 @@ public:
     // groups that read other people's streams.
     Result<void> check_stored(const proto::ControllerMethod& row, const stream::ReaderGroupName& group,
                               const GroupStreams& stored) const;
+    // Keeps a reader from resetting or deleting the groups and bookmarks of other readers. A user who may delete all
+    // their streams passes.
+    Result<void> check_owner(const stream::ReaderGroupName& group, const GroupStreams& stored,
+                             const std::string& owner) const;
 
 private:
     Object spelled(const Object& object) const;

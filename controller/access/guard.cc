@@ -8,6 +8,8 @@
 #include "controller/access/audited.h"
 #include "controller/access/lookups.h"
 #include "controller/access/schema_calls.h"
+#include "proto/controller/group_owner.h"
+#include "proto/records/bookmarks.pb.h"
 
 namespace millrace::controller::access {
 
@@ -29,6 +31,20 @@ std::string token_field(const proto::ControllerMethod& row, std::string token) {
     reply->GetReflection()->SetString(reply.get(), reply->GetDescriptor()->FindFieldByName("delegationToken"),
                                       std::move(token));
     return reply->SerializeAsString();
+}
+
+// Tells the handlers that record an owner who is calling. A user's own value of that field must not count.
+void add_caller(const proto::ControllerMethod& row, const std::string& user, std::string& body) {
+    if (row.name == "createReaderGroup") {
+        pb::ReaderGroupConfiguration request;
+        request.ParseFromString(body);
+        proto::set_group_owner(request, user);
+        body = request.SerializeAsString();
+    } else if (row.request == "BookmarkRequest") {
+        records::BookmarkRequest last;
+        last.set_user(user);
+        body += last.SerializeAsString();
+    }
 }
 
 std::string outcome_of(const proto::ControllerMethod& row, const Result<std::string>& reply) {
@@ -104,6 +120,7 @@ private:
         if (!token && token.error().is(ErrorCode::kNotFound)) co_return token;
         if (!token) co_return refused(caller, row, request, token.error());
 
+        add_caller(row, std::string{caller.identity().name()}, request.body);
         Task<Result<std::string>> work = row.rule == proto::Rule::kListsReadable
                                              ? list_readable(handlers_, caller, row, std::move(request.body))
                                              : run(row, std::move(request), caller.identity().name());

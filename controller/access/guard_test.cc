@@ -2,6 +2,7 @@
 //
 // Tries every row of the tables of calls with every kind of caller, and then the rules that depend on stored objects.
 #include "controller/access/testing/guard_fixture.h"
+#include "proto/controller/group_owner.h"
 
 #include <set>
 
@@ -441,6 +442,30 @@ TEST_F(Guarded, AReaderUsesOnlyGroupsOfItsStreams) {
     EXPECT_EQ(token("reader", "_RGmine", Operation::READ_WRITE), "write _RGmine");
     EXPECT_EQ(outcome(call("reader", "updateReaderGroup", group_config("mine", "hidden"))), kDenied);
     EXPECT_EQ(outcome(call("reader", "deleteReaderGroup", group_info("mine"))), "ok");
+}
+
+TEST_F(Guarded, AReaderResetsAndDeletesOnlyItsOwnGroups) {
+    const std::string reads = "prn::/scope:s,READ;prn::/scope:s/*,READ;";
+    set_user("intern", reads);
+    pb::ReaderGroupConfiguration config = group_config("g", "x");
+    proto::set_group_owner(config, "intern");
+    call("reader", "createReaderGroup", config).value();
+    // A node records no owner, as a server without security does not.
+    send(*proto::find_method(proto::controller_method("createReaderGroup")),
+         group_config("old", "x").SerializeAsString(), tokens_.node_authorization(), "node")
+        .value();
+    for (const std::string name : {"g", "old"}) {
+        EXPECT_EQ(outcome(call("intern", "createReaderGroup", group_config(name, "x"))), "ok");
+        EXPECT_EQ(token("intern", "_RG" + name, Operation::READ_WRITE), "write _RG" + name);
+        EXPECT_EQ(outcome(call("intern", "updateReaderGroup", group_config(name, "x"))), kDenied);
+        EXPECT_EQ(outcome(call("intern", "deleteReaderGroup", group_info(name))), kDenied);
+    }
+    for (const char* more : {"prn::/scope:s/reader-group:g,READ;", "prn::/scope:s/stream:x,READ_UPDATE;"}) {
+        set_user("intern", more + reads);
+        EXPECT_EQ(outcome(call("intern", "updateReaderGroup", group_config("g", "x"))), "ok") << more;
+    }
+    EXPECT_EQ(outcome(call("reader", "updateReaderGroup", group_config("g", "x"))), "ok");
+    EXPECT_EQ(outcome(call("reader", "deleteReaderGroup", group_info("g"))), "ok");
 }
 
 TEST_F(Guarded, AReaderNeitherHoldsBackNorReleasesEvents) {

@@ -9,6 +9,7 @@
 #include "controller/store/bookmark_store.h"
 #include "controller/store/buckets.h"
 #include "proto/controller/bookmark_calls.h"
+#include "proto/controller/group_owner.h"
 #include "proto/controller/refusal_reason.h"
 #include "proto/records/topic_calls.pb.h"
 
@@ -281,6 +282,7 @@ Task<Result<void>> check_stored_group(const Handlers& handlers, Caller& caller, 
     pb::ReaderGroupInfo request;
     request.set_scope(group.scope);
     request.set_readergroup(group.group);
+    proto::set_group_owner(request, "");  // asks for it
     pb::ReaderGroupConfigResponse reply;
     MR_CO_TRY_VOID(co_await look_up(handlers, proto::controller_method("getReaderGroupConfig"), request, reply));
     if (reply.status() == pb::ReaderGroupConfigResponse::RG_NOT_FOUND) co_return ok();
@@ -289,7 +291,9 @@ Task<Result<void>> check_stored_group(const Handlers& handlers, Caller& caller, 
     }
     MR_CO_TRY(const GroupStreams stored, streams_of(reply.config()));
     MR_CO_TRY_VOID(co_await learn_spellings(handlers, caller, Object::of_streams(stored.streams)));
-    co_return caller.check_stored(row, group, stored);
+    MR_CO_TRY_VOID(caller.check_stored(row, group, stored));
+    const std::optional<std::string> owner = proto::group_owner(reply);
+    co_return owner&& row.rule == proto::Rule::kChangesGroup ? caller.check_owner(group, stored, *owner) : ok();
 }
 
 Task<Result<void>> check_stored_bookmark(const Handlers& handlers, Caller& caller, const proto::ControllerMethod& row,
@@ -302,7 +306,10 @@ Task<Result<void>> check_stored_bookmark(const Handlers& handlers, Caller& calle
     if (!found) co_return has_no_bookmark(found.error()) ? ok() : found;
     const GroupStreams stored = streams_in(reply);
     MR_CO_TRY_VOID(co_await learn_spellings(handlers, caller, Object::of_streams(stored.streams)));
-    co_return caller.check_stored(row, bookmark, stored);
+    MR_CO_TRY_VOID(caller.check_stored(row, bookmark, stored));
+    // A bookmark has one reader, so an open overrules its owner. The first reader takes one that has none.
+    const bool needs_owner = row.name == "deleteBookmark" || (row.name != "describeBookmark" && !reply.owner().empty());
+    co_return reply.has_owner() && needs_owner ? caller.check_owner(bookmark, stored, reply.owner()) : ok();
 }
 
 // The list of streams includes the state streams of the reader groups.

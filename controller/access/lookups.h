@@ -28,7 +28,7 @@ Task<Result<std::string>> list_readable(const Handlers& handlers, Caller& caller
 Task<Result<std::vector<auth::Grant>>> existing_grants(const Handlers& handlers, const proto::ControllerMethod& row,
                                                        const Subject& subject, const Allowance& allowance);
 
-// Applies Caller::check_stored() to the group, if it exists.
+// Applies Caller::check_stored() to the group, if it exists, and check_owner() if the call changes it.
 Task<Result<void>> check_stored_group(const Handlers& handlers, Caller& caller, const proto::ControllerMethod& row,
                                       stream::ReaderGroupName group);
 

@@ -42,6 +42,12 @@ records::Bookmark description_of(const StoredBookmark& bookmark) {
     return description;
 }
 
+void claim(records::BookmarkRecord& record, const records::BookmarkRequest& request,
+           const store::StreamStore& streams) {
+    if (record.owner().empty() && !request.for_others() && !request.has_reader() && streams.allows(feature::kOwners))
+        record.set_owner(request.user());
+}
+
 Error no_bookmark(const BookmarkKey& key) { return {ErrorCode::kNotFound, "no bookmark '" + key.to_string() + "'"}; }
 
 }  // namespace
@@ -58,6 +64,7 @@ Task<Result<records::BookmarkReply>> Bookmarks::open(Request request) {
         record.set_group(*group);
         *record.mutable_reader() = request.reader();
     }
+    claim(bookmark ? bookmark->record : record, request, streams_);
     if (bookmark) {
         MR_CO_TRY(bookmark, co_await fence(std::move(*bookmark), request.request()));
         record = std::move(bookmark->record);
@@ -112,6 +119,7 @@ Task<Result<records::BookmarkReply>> Bookmarks::commit(Request request) {
                                       false);
         }
         records::BookmarkRecord& record = bookmark->record;
+        claim(record, request, streams_);
         record.set_decided(version.number());
         record.set_committed_ms(runtime_.clock.wall_now().time_since_epoch().count());
         *record.mutable_positions() = request.positions();
@@ -141,7 +149,9 @@ Task<Result<records::Bookmark>> Bookmarks::describe(Request request) {
     MR_CO_TRY(const BookmarkKey key, check_request(request));
     MR_CO_TRY(const std::optional<StoredBookmark> bookmark, co_await store_.load(key));
     if (!bookmark) co_return no_bookmark(key);
-    co_return description_of(*bookmark);
+    records::Bookmark description = description_of(*bookmark);
+    if (streams_.allows(feature::kOwners)) description.set_owner(bookmark->record.owner());
+    co_return description;
 }
 
 Task<Result<records::Bookmarks>> Bookmarks::list(records::BookmarksRequest request) {

@@ -11,6 +11,7 @@
 #include "controller/service/uuid.h"
 #include "controller/store/records.h"
 #include "controller/stream/companions.h"
+#include "proto/controller/group_owner.h"
 
 namespace millrace::controller::service {
 
@@ -153,6 +154,8 @@ Task<Result<pb::CreateReaderGroupResponse>> Service::create_reader_group(pb::Rea
             reply.set_status(pb::CreateReaderGroupResponse::SUCCESS);
             co_return reply;
         }
+        // A state stream without a group belongs to the readers of an old client, and not to whoever adopts it.
+        record.set_owner(!state && store_.allows(feature::kOwners) ? proto::group_owner(request).value_or("") : "");
         const Result<void> made = state ? co_await store_.adopt_reader_group(name, record, std::move(*state))
                                         : co_await store_.create_reader_group(name, record, new_state);
         if (!made && made.error().is(ErrorCode::kNotFound)) co_return no_scope();
@@ -180,6 +183,8 @@ Task<Result<pb::ReaderGroupConfigResponse>> Service::get_reader_group_config(pb:
     if (!group && !group.error().is(ErrorCode::kNotFound)) co_return group.error();
     if (group) {
         MR_CO_TRY(*reply.mutable_config(), from_group(name, group->record));
+        if (proto::group_owner(request) && store_.allows(feature::kOwners))
+            proto::set_group_owner(reply, group->record.owner());
     }
     reply.set_status(group ? pb::ReaderGroupConfigResponse::SUCCESS : pb::ReaderGroupConfigResponse::RG_NOT_FOUND);
     co_return reply;

@@ -7,6 +7,7 @@
 #include <google/protobuf/message.h>
 #include <google/protobuf/unknown_field_set.h>
 
+#include <optional>
 #include <string>
 
 namespace millrace::proto {
@@ -30,14 +31,17 @@ inline void set_coming_topic_name(google::protobuf::Message& config, const std::
     config.GetReflection()->MutableUnknownFields(&config)->AddLengthDelimited(kComingTopicNameField, topic);
 }
 
-inline std::string added_text(const google::protobuf::Message& reply, int number) {
+inline std::optional<std::string> find_added_text(const google::protobuf::Message& reply, int number) {
     const google::protobuf::UnknownFieldSet& fields = reply.GetReflection()->GetUnknownFields(reply);
     for (int i = 0; i < fields.field_count(); ++i) {
         const google::protobuf::UnknownField& field = fields.field(i);
         if (field.number() == number && field.type() == google::protobuf::UnknownField::TYPE_LENGTH_DELIMITED)
             return std::string{field.length_delimited()};
     }
-    return {};
+    return std::nullopt;
+}
+inline std::string added_text(const google::protobuf::Message& reply, int number) {
+    return find_added_text(reply, number).value_or("");
 }
 
 // Empty if the controller gave no reason.

@@ -133,7 +133,7 @@ struct SecuritySettings {
         owner,
         "reader-group-permission",
         config::Choice{"read"},
-        "The permission on a reader group that lets a user create, join, change and delete it",
+        "The permission on a reader group that lets a user create and join it, and change and delete its own",
         {.words = {"read", "update"}}};
     File limits_file{
         owner, "limits-file", {}, "Limits for scopes; they apply with or without security", {.placeholder = "FILE"}};
