@@ -46,7 +46,7 @@ std::string group_resource(std::string_view scope, std::string_view id) {
 }
 
 bool may_read_topic(const Caller& caller, const std::string& scope, const std::string& topic) {
-    return !caller.identity || caller.may(Permission::kRead, auth::stream_resource(scope, stream_of_topic(topic)));
+    return !caller.identity || caller.may(Permission::kRead, auth::stream_resource(scope, topic));
 }
 
 bool may_share(const Caller& caller, const groups::GroupKey& key, const groups::Group& group) {

@@ -58,11 +58,10 @@ std::string why_no_groups(const ClusterMap& cluster, std::uint32_t container) {
 }  // namespace
 
 Error refuse_group_call(const Caller& caller, const std::string& resource, std::string why) {
-    const std::string object = caller.scope + (resource.empty() ? "" : "/" + resource.substr(resource.rfind(':') + 1));
     audit::refused({.user = std::string{caller.name()},
                     .peer = caller.credentials.peer,
                     .action = "kafkaGroups",
-                    .object = object},
+                    .object = caller.audited_object(resource)},
                    why);
     return {ErrorCode::kPermissionDenied, std::move(why)};
 }
@@ -249,7 +248,7 @@ GroupAdmin::Answer GroupAdmin::serve_group(const Caller& caller, Request request
         for (const auto& topic : request.topics()) {
             MR_CO_TRY_VOID(check_topic_name(topic.name()));
             MR_CO_TRY_VOID(need_for_group_call(caller, Permission::kReadUpdate,
-                                               auth::stream_resource(request.scope(), stream_of_topic(topic.name()))));
+                                               auth::stream_resource(request.scope(), topic.name())));
         }
         if (caller.may(Permission::kReadUpdate, resource)) co_return co_await copy_offsets(std::move(request));
     }
@@ -292,8 +291,8 @@ GroupAdmin::Answer GroupAdmin::serve_group(const Caller& caller, Request request
             co_return Error{ErrorCode::kFailedPrecondition, "the Kafka group has no offsets; name its topics"};
         for (const std::string& name : topics) {
             MR_CO_TRY_VOID(check_topic_name(name));
-            MR_CO_TRY_VOID(need_for_group_call(caller, Permission::kRead,
-                                               auth::stream_resource(request.scope(), stream_of_topic(name))));
+            MR_CO_TRY_VOID(
+                need_for_group_call(caller, Permission::kRead, auth::stream_resource(request.scope(), name)));
             request.add_topics()->set_name(name);
             detail += " " + name;
         }

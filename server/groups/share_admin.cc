@@ -60,8 +60,7 @@ Task<Result<void>> GroupAdmin::check_settings(const Caller& caller, Request& req
                 caller, group_resource(scope, request.group()),
                 "user '" + std::string{caller.name()} + "' needs READ on every topic of the group");
         if (name != groups::kDeadLettersSetting || value.empty()) continue;
-        MR_CO_TRY_VOID(
-            need_for_group_call(caller, Permission::kAppend, auth::stream_resource(scope, stream_of_topic(value))));
+        MR_CO_TRY_VOID(need_for_group_call(caller, Permission::kAppend, auth::stream_resource(scope, value)));
         co_await shared_.topics.refresh();
         const Result<TopicHandle> target = co_await shared_.topics.find(scope, value);
         if (!target && !target.error().is(ErrorCode::kNotFound) && !target.error().is(ErrorCode::kInUse))

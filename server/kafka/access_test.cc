@@ -137,6 +137,28 @@ TEST_P(KafkaAccess, FollowsTheRulesOfTheStream) {
     EXPECT_EQ(log_in(ann, "admin"), Code::kSaslAuthenticationFailed);
 }
 
+TEST_P(KafkaAccess, APrefixReachesOnlyItsOwnSpelling) {
+    set_users(
+        {"bar:prn::/scope:kafka/stream:pay_*,READ_UPDATE", "dot:prn::/scope:kafka/stream:pay.*,READ_UPDATE", kAdmin});
+    start();
+    ASSERT_EQ(create(connect_as("admin"), "first").error_code, Code::kNone);
+    const std::map<std::string, std::string> topics{{"bar", "pay_a"}, {"dot", "pay.b"}};
+    for (const auto& [user, topic] : topics) ASSERT_EQ(create(connect_as(user), topic).error_code, Code::kNone);
+    for (const auto& [user, names] :
+         std::map<std::string, Values>{{"bar", {"pay.b", "pay_b"}}, {"dot", {"pay_a", "pay.a"}}}) {
+        Client& client = connect_as(user);
+        EXPECT_EQ(produce(client, topics.at(user), batch_of({"v"})).error_code, Code::kNone);
+        EXPECT_EQ(call<MetadataResponse>(client, MetadataRequest{}).topics.size(), 1u);
+        for (const std::string& name : names) {
+            EXPECT_NE(fetch(client, fetch_request(name, 0, 0)).error_code, Code::kNone) << name;
+            EXPECT_NE(produce(client, name, batch_of({"v"})).error_code, Code::kNone) << name;
+            const auto deleted = call<DeleteTopicsResponse>(client, DeleteTopicsRequest{{name}});
+            EXPECT_NE(deleted.responses.at(0).error_code, Code::kNone) << name;
+        }
+        EXPECT_EQ(create(client, names[0] + "2").error_code, Code::kTopicAuthorizationFailed);
+    }
+}
+
 TEST_P(KafkaAccess, ChecksALoginAgain) {
     start_secure();
     ASSERT_EQ(create(connect_as("admin"), "a_b").error_code, Code::kNone);

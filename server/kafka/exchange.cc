@@ -76,7 +76,7 @@ Failure Exchange::need(Permission permission, const std::string& resource, Code 
     audit::refused({.user = user,
                     .peer = caller_->credentials.peer,
                     .action = std::string{to_string(header_.call)},
-                    .object = caller_->scope + "/" + resource.substr(resource.rfind(':') + 1)},
+                    .object = caller_->audited_object(resource)},
                    why);
     return {code, std::move(why)};
 }
@@ -89,7 +89,7 @@ Task<FoundTopic> Exchange::find_topic(std::string name, Permission permission) c
     if (const Result<void> named = check_topic_name(name); !named)
         co_return missing_topic({Code::kInvalidTopicException, named.error().detail()});
     if (caller_->identity) {
-        const std::string resource = auth::stream_resource(caller_->scope, stream_of_topic(name));
+        const std::string resource = auth::stream_resource(caller_->scope, name);
         if (Failure denied = need(permission, resource, Code::kTopicAuthorizationFailed))
             co_return missing_topic(std::move(denied));
     }

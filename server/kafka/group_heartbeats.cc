@@ -33,7 +33,7 @@ Failure check_beat(const Exchange& exchange, GroupType type, const groups::Beat&
     if (!beat.subscribed_topic_names || !exchange.caller().identity) return {};
     for (const std::string& name : *beat.subscribed_topic_names) {
         if (!check_topic_name(name)) continue;
-        const std::string resource = auth::stream_resource(exchange.caller().scope, stream_of_topic(name));
+        const std::string resource = auth::stream_resource(exchange.caller().scope, name);
         if (Failure denied = exchange.need(Permission::kRead, resource, Code::kTopicAuthorizationFailed)) return denied;
     }
     return {};

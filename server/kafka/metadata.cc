@@ -54,7 +54,7 @@ std::int32_t cluster_operations(const Caller& caller) {
 }
 
 bool may_use(const Caller& caller, Permission permission, const Topic& topic) {
-    return !caller.identity || caller.may(permission, auth::stream_resource(caller.scope, stream_of_topic(topic.name)));
+    return !caller.identity || caller.may(permission, auth::stream_resource(caller.scope, topic.name));
 }
 
 std::int32_t topic_operations(const Caller& caller, const Topic& topic) {

@@ -263,7 +263,7 @@ Task<DescribeLogDirsResponse> serve(Exchange& exchange, DescribeLogDirsRequest r
     if (!co_await exchange.reserve_for_list(count * 4 * sizeof(Target))) co_return response;
     std::vector<Target> targets;
     for (const TopicHandle& topic : **all) {
-        if (!caller.may(Permission::kRead, auth::stream_resource(caller.scope, stream_of_topic(topic->name)))) continue;
+        if (!caller.may(Permission::kRead, auth::stream_resource(caller.scope, topic->name))) continue;
         for (std::int32_t index = 0; std::cmp_less(index, topic->partitions.size()); ++index) {
             if (!request.topics || wanted[topic->name].contains(index)) targets.emplace_back(FoundTopic{topic}, index);
         }

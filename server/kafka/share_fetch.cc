@@ -166,7 +166,7 @@ Task<FoundTopic> Sharing::find_topic(TopicId id) {
         co_return FoundTopic{.failure = {is_final ? Code::kUnknownTopicId : Code::kNotLeaderOrFollower}};
     }
     if (!exchange_.caller().identity) co_return FoundTopic{*topic};
-    const std::string resource = auth::stream_resource(session_.scope, stream_of_topic(topic.value()->name));
+    const std::string resource = auth::stream_resource(session_.scope, topic.value()->name);
     // The refusal's text would name the topic.
     co_return FoundTopic{*topic, {exchange_.need(Permission::kRead, resource, Code::kTopicAuthorizationFailed).code}};
 }

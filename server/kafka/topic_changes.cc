@@ -173,7 +173,7 @@ Task<Result<std::map<TopicId, TopicHandle>>> topics_by_id(Exchange& exchange) {
     MR_CO_TRY(const TopicList all, co_await exchange.shared().topics.list(caller.scope));
     std::map<TopicId, TopicHandle> by_id;
     for (const TopicHandle& topic : *all) {
-        if (caller.may(Permission::kRead, auth::stream_resource(caller.scope, stream_of_topic(topic->name))))
+        if (caller.may(Permission::kRead, auth::stream_resource(caller.scope, topic->name)))
             by_id[id_of(*topic)] = topic;
     }
     co_return by_id;

@@ -18,10 +18,15 @@ struct Caller {
         return !identity || identity->may(permission, resource);
     }
     bool may_create(std::string_view topic) const {
-        return !identity || identity->node ||
-               auth::may_create_stream(identity->user->rules, scope, stream_of_topic(topic));
+        return !identity || identity->node || auth::may_create_stream(identity->user->rules, scope, topic);
     }
     std::string_view name() const { return identity ? identity->name() : ""; }
+    // The audit log names a topic by its stream.
+    std::string audited_object(const std::string& resource) const {
+        if (resource.empty()) return scope;
+        const std::string last = resource.substr(resource.rfind(':') + 1);
+        return scope + "/" + (resource.ends_with("/stream:" + last) ? stream_of_topic(last) : last);
+    }
 
     std::string scope;  // of all its topics and groups
     auth::Credentials credentials;
