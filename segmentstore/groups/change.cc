@@ -34,7 +34,8 @@ enum class Item : std::uint8_t {
     kAssignmentHead = 10,
     kAssignedMember = 11,
     kSettings = 12,
-    kStarts = 13
+    kStarts = 13,
+    kOwner = 16  // the two before it belong to queues
 };
 enum ChangeFlag : std::uint8_t { kReplacesFlag = 1, kTransactionalFlag = 2, kQueueFlag = 4, kHighestFlags = 5 };
 
@@ -349,6 +350,10 @@ void encode_change(const Change& change, ByteBuffer& bytes) {
     for (const AssignedMember& member : change.assigned_members) out.put(member);
     if (change.settings) out.put(*change.settings);
     for (const auto& [topic_id, topic] : change.starts) out.put(topic_id, topic);
+    if (!change.owner.empty()) {
+        out.item(Item::kOwner);
+        out.text(change.owner);
+    }
     out.patch_u32(begin + 4, static_cast<std::uint32_t>(bytes.size() - begin - kFrameBytes));
     out.patch_u32(begin + kFrameBytes, crc32c(bytes.view().subspan(begin + kFrameBytes + kCheckBytes)));
 }
@@ -416,12 +421,15 @@ Result<std::size_t> decode_change(ByteView bytes, Change& change) {
             case Item::kStarts:
                 in.starts(change.starts);
                 break;
+            case Item::kOwner:
+                change.owner = in.text();
+                break;
             default:
                 return newer_change();
         }
     }
     if (in.failed() || (change.key.scope.empty() && !change.is_empty())) return malformed_change();
-    const bool has_group_items = change.head || change.server_assignment || change.settings ||
+    const bool has_group_items = change.head || change.server_assignment || change.settings || !change.owner.empty() ||
                                  !change.members.empty() || !change.removed_members.empty() || change.touches_offsets();
     if (change.key.is_transactional ? has_group_items : change.id_head.has_value()) return malformed_change();
     if (!change.id_head && !change.parts.empty()) return malformed_change();

@@ -241,7 +241,8 @@ using GroupSettings = std::map<std::string, std::string, std::less<>>;
 // change.
 struct Change {
     bool touches_members() const {
-        return replaces || head || server_assignment || settings || !members.empty() || !removed_members.empty();
+        return replaces || head || server_assignment || settings || !owner.empty() || !members.empty() ||
+               !removed_members.empty();
     }
     bool touches_offsets() const {
         return !offsets.empty() || !removed_offsets.empty() || !pending.empty() || !removed_pending.empty();
@@ -270,6 +271,7 @@ struct Change {
     std::vector<AssignedMember> assigned_members{};
     Starts starts{};
     QueueChange queue{};  // a queue has nothing else
+    std::string owner{};  // of a group; empty keeps the present one
     bool operator==(const Change&) const = default;
 };
 

@@ -103,6 +103,12 @@ Code Group::remove_offsets(std::span<OffsetEdit> edits) {
     return Code::kNone;
 }
 
+void Group::claim(const std::string& user) {
+    if (exists() && !owner_.empty()) return;
+    owner_ = user;
+    change_.has_owner = is_stored_;
+}
+
 Code Group::remove() {
     if (!exists()) return Code::kGroupIdNotFound;
     if (head().phase != Phase::kEmpty || has_open_transaction()) return Code::kNonEmptyGroup;
@@ -162,7 +168,8 @@ Change Group::take_change() {
                   .removed_pending = std::move(own.removed_pending),
                   .pending = std::move(own.pending),
                   .settings = std::move(own.settings),
-                  .starts = std::move(own.starts)};
+                  .starts = std::move(own.starts),
+                  .owner = own.has_owner ? owner_ : ""};
     pack(change);
     members_.take_change(change);
     server_assignment_.take_change(change);
@@ -174,7 +181,7 @@ Change Group::take_change() {
 
 Change Group::whole() const {
     if (!is_stored_) return {};
-    Change change{.replaces = true, .offsets = offsets_, .pending = pending_, .starts = starts_};
+    Change change{.replaces = true, .offsets = offsets_, .pending = pending_, .starts = starts_, .owner = owner_};
     if (!settings_.empty()) change.settings = settings_;
     members_.save(change);
     server_assignment_.save(change);
@@ -192,6 +199,7 @@ void Group::apply(Change change) {
         if (change.head || !change.members.empty()) server_assignment_ = {};
         members_.apply(change);
     }
+    if (!change.owner.empty()) owner_ = std::move(change.owner);
     if (change.settings) settings_ = std::move(*change.settings);
     for (const PartitionKey& partition : change.removed_offsets) {
         erase(partition);

@@ -58,8 +58,8 @@ public:
                pending_.empty();
     }
     std::size_t weight() const {
-        return exists() ? kGroupWeight + members_.weight() + server_assignment_.weight() + terms_weight_ +
-                              offsets_weight_ + pending_weight_
+        return exists() ? kGroupWeight + owner_.size() + members_.weight() + server_assignment_.weight() +
+                              terms_weight_ + offsets_weight_ + pending_weight_
                         : 0;
     }
     // The part of weight() that stays when all clients have gone.
@@ -80,6 +80,11 @@ public:
     // A join gives the group the wanted type, if that is possible. REQUIRES: the beat has a member id.
     BeatReply heartbeat(GroupType wanted, const Beat& beat, const Origin& origin, StepInputs& inputs,
                         const Context& context);
+
+    // The user to whom the group belongs, or "".
+    const std::string& owner() const { return owner_; }
+    // Makes the user the owner, unless the group exists and has one. That alone creates no group.
+    void claim(const std::string& user);
 
     const GroupSettings& settings() const { return settings_; }
     // An empty value restores the default. REQUIRES: the others have passed checked_group_setting().
@@ -125,6 +130,7 @@ private:
         std::map<std::int64_t, Pending> pending;
         std::optional<GroupSettings> settings;
         Starts starts;
+        bool has_owner = false;
     };
 
     std::optional<std::set<std::string>> subscriptions() const;
@@ -151,6 +157,7 @@ private:
 
     Membership members_;
     ServerAssignment server_assignment_;
+    std::string owner_;
     GroupSettings settings_;
     Starts starts_;
     std::size_t terms_weight_ = 0;  // of those two

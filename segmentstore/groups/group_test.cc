@@ -290,6 +290,27 @@ TEST_F(KafkaGroup, AnEmptyGroupEndsWithItsLastTopic) {
     EXPECT_EQ(group.weight(), 0u);
 }
 
+TEST_F(KafkaGroup, KeepsItsFirstOwnerUntilItIsDeleted) {
+    group.claim("ann");
+    EXPECT_TRUE(group.take_change().is_empty());
+    group.claim("");
+    commit({}, {1});
+    for (const char* user : {"bob", "eve"}) {
+        group.claim(user);
+        finish_step();
+    }
+    log.back().key = {"s", "g"};
+    ByteBuffer bytes;
+    encode_change(log.back(), bytes);
+    EXPECT_TRUE(to_hex(bytes).ends_with(to_hex(from_hex("10 00000003 626f62"))));
+    ASSERT_TRUE(decode_change(bytes, log.back()).ok());
+    Group loaded;
+    for (const Change& change : log) loaded.apply(change);
+    EXPECT_EQ(loaded.whole().owner, "bob");
+    EXPECT_EQ(loaded.remove(), Code::kNone);
+    EXPECT_EQ(loaded.owner(), "");
+}
+
 // A recovery may keep any run of the changes.
 TEST_F(KafkaGroup, ResumesFromEveryRunOfItsChanges) {
     const auto all = form({{}, {.instance = "b"}, {}});

@@ -55,6 +55,21 @@ bool may_share(const Caller& caller, const groups::GroupKey& key, const groups::
            (std::ranges::all_of(group.offsets(), may_read) && std::ranges::all_of(group.starts(), may_read));
 }
 
+std::string owner_name(const Shared& shared, const Caller& caller) {
+    const bool has_owners = caller.identity && caller.identity->user && !shared.loops.empty() &&
+                            allows(shared.loops.front()->shard.commons().options.level(), feature::kOwners);
+    return has_owners ? caller.identity->user->name : "";
+}
+
+bool may_manage(const Caller& caller, const groups::GroupKey& key, const std::string& owner,
+                const std::vector<std::string>& topics) {
+    const auto may_delete = [&](const std::string& topic) {
+        return caller.may(Permission::kReadUpdate, auth::stream_resource(key.scope, topic));
+    };
+    return !caller.identity || caller.identity->owns_group(group_resource(key.scope, key.id), owner) ||
+           (!topics.empty() && std::ranges::all_of(topics, may_delete));
+}
+
 std::string id_resource(const std::string& scope, const std::string& id) {
     return auth::transactional_id_resource(scope, escaped_group_id(id));
 }

@@ -27,6 +27,21 @@ bool may_see(const Caller& caller, const records::KafkaGroup& group) {
             }));
 }
 
+// `user` is the caller's owner_name(), and `group` is empty if it does not exist.
+Result<void> check_owner(const Caller& caller, const std::string& user, const records::KafkaGroupsRequest& request,
+                         const records::KafkaGroup& group) {
+    std::vector<std::string> topics;
+    for (const auto& topic : group.topics()) topics.push_back(topic.name());
+    // A worker may create its queue at each start, and expects to hear that it exists.
+    const bool is_taken = request.action() == records::KafkaGroupsRequest::CREATE_SHARE &&
+                          (group.nonce() != 0 || group.member_count() > 0 || !topics.empty());
+    if (user.empty() || group.scope().empty() || is_taken ||
+        may_manage(caller, {group.scope(), group.id()}, group.owner(), topics))
+        return ok();
+    const std::string resource = group_resource(group.scope(), group.id());
+    return refuse_group_call(caller, resource, caller.identity->why_not_owner(resource));
+}
+
 // The group's total lag stays.
 void hide_unreadable_topics(const Caller& caller, records::KafkaGroups& reply) {
     for (records::KafkaGroup& group : *reply.mutable_groups()) {
@@ -312,6 +327,10 @@ GroupAdmin::Answer GroupAdmin::serve_group(const Caller& caller, Request request
                              .object = request.scope() + "/" + escaped_group_id(request.group()),
                              .detail = detail};
     const bool changes = action != Request::CONFIGURE || (!request.only_checks() && !request.settings().empty());
+    if (changes) MR_CO_TRY_VOID(check_owner(caller, owner_name(shared_, caller), request, group));
+    // A group that an operator prepares has no owner, so that its first consumer may commit without being a member.
+    request.set_owner(may_manage(caller, {request.scope(), request.group()}, "", {}) ? ""
+                                                                                     : owner_name(shared_, caller));
     MR_CO_TRY(records::KafkaGroups reply,
               co_await (changes ? audit::change(entry, ask_owner(request)) : ask_owner(request)));
     if (group.nonce() == 0 && action != Request::CREATE_SHARE) co_return reply;

@@ -52,6 +52,7 @@ records::KafkaGroup to_summary(const groups::GroupKey& key, const groups::Group&
     record.set_scope(key.scope);
     record.set_id(key.id);
     record.set_state(std::string{group.state()});
+    record.set_owner(group.owner());
     record.set_type(std::string{to_string(group.type())});
     if (group.type() == groups::GroupType::kShare) record.set_nonce(group.server_assignment().head().nonce);
     record.set_protocol_type(head.protocol_type);
@@ -365,6 +366,7 @@ Task<Result<records::KafkaGroups>> LocalGroups::answer(GroupsRequest request) {
         is_taken = request.action() == GroupsRequest::CREATE_SHARE && !group.is_unused();
         if (changes && !is_taken) {
             groups::Group trial = group;
+            if (!trial.exists()) trial.claim(request.owner());
             refusal = change_group(trial, request, context);
             if (refusal) return *refusal.why == 0 ? refusal.code : Code::kNone;
             if (!only_configures || !request.only_checks()) group = std::move(trial);

@@ -205,11 +205,15 @@ Task<std::vector<TopicOutcomes>> commit_offsets(Exchange& exchange, const Reques
     // The topic may just have been made again. A member has fetched its offsets first, which has the same effect.
     if (!failure && generation < 0) co_await exchange.shared().topics.refresh();
     std::vector<groups::OffsetEdit> edits = co_await edits_of(exchange, request, failure);
-    GroupUse use{.kind = RequestKind::kAdds};
+    // Kafka's tools reset a group with a commit from outside it, and consumers that assign partitions commit so too.
+    GroupUse use{.kind = RequestKind::kAdds, .needs_owner = generation < 0 ? NeedsOwner::kIfOwned : NeedsOwner::kNever};
+    const std::string user = owner_name(exchange.shared(), exchange.caller());
     for (const groups::OffsetEdit& edit : edits) use.bytes += weight_of(edit.value);
     Code code = Code::kNone;
     const auto commit = [&](groups::Group& group, const groups::Context& context, groups::Ticket) {
         code = step(group, edits, context);
+        if (code == Code::kNone && std::ranges::count(edits, Code::kNone, &groups::OffsetEdit::code) > 0)
+            group.claim(user);
     };
     if (!failure) failure = co_await run_on_group(exchange, request.group_id, use, commit);
     if (!failure && code == Code::kNetworkException)

@@ -16,6 +16,20 @@ constexpr int kStepAttemptsMax = 4;
 // A member's topics follow a change of its permissions within this time.
 constexpr std::chrono::seconds kPermissionsLife{10};
 
+// Says why the caller may not use the group in this way, or nothing. `user` is its owner_name().
+std::string refusal_of(const Caller& caller, const std::string& user, const GroupUse& use, const groups::GroupKey& key,
+                       const groups::Group& group) {
+    if (use.checks_topics && !may_share(caller, key, group)) return why_not_shared(caller, key);
+    if (user.empty() || !group.exists() || use.needs_owner == NeedsOwner::kNever ||
+        (use.needs_owner == NeedsOwner::kIfOwned && group.owner().empty()))
+        return {};
+    std::vector<std::string> topics;
+    for (const auto& [id, topic] : group.offsets()) topics.push_back(topic.name);
+    for (const auto& [id, topic] : group.starts()) topics.push_back(topic.name);
+    if (may_manage(caller, key, group.owner(), topics)) return {};
+    return caller.identity->why_not_owner(group_resource(key.scope, key.id));
+}
+
 }  // namespace
 
 Failure check_group(const Exchange& exchange, const std::string& id, bool only_reads) {
@@ -35,7 +49,8 @@ Task<Failure> run_on_group(Exchange& exchange, std::string id, GroupUse use, Gro
     const groups::GroupKey key{caller.scope, std::move(id)};
     const ContainerId place = groups::container_of_group(key, exchange.loop().shard.containers().size());
     Failure failure;
-    bool is_shared = true;
+    const std::string user = owner_name(exchange.shared(), caller);
+    std::string refusal;
     co_await exchange.run_on(exchange.loop().home_of(place), [&](Subrequest& subrequest) -> Task<void> {
         std::shared_ptr<groups::Coordinator> coordinator;
         ContainerHandle container;
@@ -52,21 +67,23 @@ Task<Failure> run_on_group(Exchange& exchange, std::string id, GroupUse use, Gro
                 });
             }
             return one.run(key, use.sees_offsets, [&](groups::Group& group, const groups::Context& context) {
-                is_shared = !use.checks_topics || may_share(caller, key, group);
-                if (is_shared) step(group, context, ticket);
+                refusal = refusal_of(caller, user, use, key, group);
+                if (!refusal.empty()) return;
+                if (!group.exists()) group.claim(user);
+                step(group, context, ticket);
             });
         });
         if (!coordinator) co_return;
         // The group counts what it has kept of the request, and the members that it waits for need the memory.
         exchange.release_memory();
-        while (!failure && is_shared && !answered && !subrequest.is_cancelled())
+        while (!failure && refusal.empty() && !answered && !subrequest.is_cancelled())
             co_await subrequest.wait_until(subrequest.clock().now() + std::chrono::hours{1});
         coordinator->forget(ticket);
-        if (failure || !is_shared) co_return;
+        if (failure || !refusal.empty()) co_return;
         failure = *reply ? co_await settle_group(subrequest, container, *answered) : Failure{Code::kNotCoordinator};
     });
-    if (failure || is_shared) co_return failure;
-    failure = {Code::kGroupAuthorizationFailed, why_not_shared(caller, key)};
+    if (failure || refusal.empty()) co_return failure;
+    failure = {Code::kGroupAuthorizationFailed, std::move(refusal)};
     audit::refused({.user = std::string{caller.name()},
                     .peer = caller.credentials.peer,
                     .action = std::string{to_string(exchange.header().call)},
@@ -88,14 +105,14 @@ Task<Failure> delete_in_group(Exchange& exchange, std::string id, std::function<
             code = remove(trial);
             deletes = trial.weight() != group.weight();
         };
-        failure = co_await run_on_group(exchange, id, {}, try_on_copy);
+        failure = co_await run_on_group(exchange, id, {.needs_owner = NeedsOwner::kAlways}, try_on_copy);
         if (failure) co_return failure;
         if (!deletes) co_return Failure{code};
     }
     const auto work = [&]() -> Task<Result<void>> {
         Code code = Code::kNone;
         failure = co_await run_on_group(
-            exchange, id, {.kind = RequestKind::kFrees},
+            exchange, id, {.kind = RequestKind::kFrees, .needs_owner = NeedsOwner::kAlways},
             [&](groups::Group& group, const groups::Context&, groups::Ticket) { code = remove(group); });
         if (failure) co_return Error{ErrorCode::kUnavailable, to_string(failure.code), Fate::kUnknown};
         failure = {code};

@@ -16,6 +16,9 @@ namespace millrace::kafka::port {
 
 using namespace group_service;
 
+// For which groups a call needs the owner's rights.
+enum class NeedsOwner : std::uint8_t { kNever, kIfOwned, kAlways };
+
 // Describes how a call uses its group.
 struct GroupUse {
     RequestKind kind = RequestKind::kOther;
@@ -23,6 +26,7 @@ struct GroupUse {
     bool checks_topics = true;
     bool sees_offsets = true;
     std::size_t bytes = 0;  // that it may store
+    NeedsOwner needs_owner = NeedsOwner::kNever;
 };
 using GroupStep = std::function<void(groups::Group&, const groups::Context&, groups::Ticket)>;
 

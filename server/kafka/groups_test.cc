@@ -229,6 +229,55 @@ TEST_P(KafkaGroups, OffsetsBelongToOneTopic) {
     EXPECT_THAT(call<OffsetFetchResponse>(client, OffsetFetchRequest{"g"}).topics, IsEmpty());
 }
 
+TEST_P(KafkaGroups, ObeyOnlyTheirOwnerAndTheirMembers) {
+    static std::uint32_t level = 0;
+    level = feature::kOwners.level - 1;
+    store_options_.level = [] { return level; };
+    set_users({"root:prn::*,READ_UPDATE", "ann:prn::/scope:kafka/*,READ", "intern:prn::/scope:kafka/*,READ"});
+    start();
+    Client& ann = connect_as("ann");
+    Client& intern = connect_as("intern");
+    create(connect_as("root"), "t");
+    for (const char* group : {"old", "gone"}) ASSERT_EQ(commit(ann, group, 1), Code::kNone);
+    EXPECT_EQ(remove(ann, "gone"), Code::kNone);
+    level = feature::kOwners.level;
+
+    constexpr Code kDenied = Code::kGroupAuthorizationFailed;
+    EXPECT_EQ(remove(intern, "old"), kDenied);
+    Admin with_topic;
+    with_topic.add_topics()->set_name("t");
+    with_topic.set_owner("intern");
+    Admin with_setting;
+    (*with_setting.mutable_settings())["share.delivery.count.limit"] = "3";
+    const auto is_denied = [&](Admin::Action action, const char* group, const Admin& request) {
+        const auto reply = admin(action, group, request, "intern");
+        return !reply && reply.error().is(ErrorCode::kPermissionDenied);
+    };
+    for (const char* group : {"old", "g"}) ASSERT_EQ(commit(ann, group, 1), Code::kNone);
+    admin(Admin::CREATE_SHARE, "queue", with_topic, "ann").value();
+    admin(Admin::CREATE_SHARE, "roots", with_topic, "root").value();
+    for (const char* group : {"old", "g", "queue", "roots"}) {
+        EXPECT_NE(commit(intern, group, 0), Code::kNone) << group;
+        EXPECT_EQ(remove(intern, group), kDenied) << group;
+        EXPECT_EQ(call<OffsetDeleteResponse>(intern, OffsetDeleteRequest{group, {{"t", {{0}}}}}).error_code, kDenied);
+        const AlterShareGroupOffsetsRequest moved{group, {{"t", {{0, 0}}}}};
+        EXPECT_EQ(call<AlterShareGroupOffsetsResponse>(intern, moved).error_code, kDenied) << group;
+        EXPECT_TRUE(is_denied(Admin::RESET, group, with_topic)) << group;
+        EXPECT_TRUE(is_denied(Admin::CONFIGURE, group, with_setting)) << group;
+        EXPECT_TRUE(is_denied(Admin::DELETE, group, {})) << group;
+    }
+    EXPECT_EQ(offset_of(intern, "g"), 1);
+    EXPECT_TRUE(admin(Admin::CREATE_SHARE, "queue", with_topic, "intern").error().is(ErrorCode::kAlreadyExists));
+    EXPECT_EQ(commit(intern, commit_request("g", lead(intern, "g"), 2)), Code::kNone);
+    for (const char* group : {"old", "queue"}) {
+        EXPECT_TRUE(admin(Admin::RESET, group, {}, "ann").ok()) << group;
+        EXPECT_EQ(remove(ann, group), Code::kNone) << group;
+    }
+    admin(Admin::RESET, "prepared", with_topic, "root").value();
+    EXPECT_EQ(commit(ann, "prepared", 1), Code::kNone);
+    EXPECT_EQ(commit(intern, "prepared", 0), kDenied);
+}
+
 TEST_P(KafkaGroups, NeedPermissionOnTheGroupAndItsTopics) {
     set_users({"root:prn::*,READ_UPDATE", "ann:prn::/scope:kafka/reader-group:a*,READ;prn::/scope:kafka/stream:t,READ",
                "bob:prn::/scope:*/stream:t,READ_UPDATE"});

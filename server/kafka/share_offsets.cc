@@ -120,7 +120,8 @@ Task<Failure> alter_share_offsets(Exchange& exchange, const AlterShareGroupOffse
         }
         refusal = group.reset_starts(starts, context);
     };
-    if (Failure failure = co_await run_on_group(exchange, id, {.kind = RequestKind::kAdds}, reset)) co_return failure;
+    const GroupUse use{.kind = RequestKind::kAdds, .needs_owner = NeedsOwner::kAlways};
+    if (Failure failure = co_await run_on_group(exchange, id, use, reset)) co_return failure;
     if (refusal) co_return group_failure(refusal.code, id, refusal.why);
     audit::note(audit::Trail::kOffsets, {std::string{caller.name()}, caller.credentials.peer, "AlterShareGroupOffsets",
                                          caller.scope + "/" + escaped_group_id(id), detail.substr(1)});

@@ -129,6 +129,8 @@ class UsersTest(ArchiveCase):
         # The group is older than the user, and --read has allowed all groups of the scope.
         self.assertEqual(self.done(attempt("intern", "read old/keyed --group indexer")).out.count(b"\n"), 20_000)
         self.done(attempt("intern", "read old/keyed --group mine --count 1"))
+        self.refused(attempt("intern", "group delete old/indexer"), 1, "is not the owner")
+        self.done(attempt("intern", "group delete old/mine"))
         self.refused(attempt("intern", "write old/keyed"), 1, "needs APPEND")
         self.refused(attempt("intern", "read old/auto"), 1, "needs READ")
         for bits in (256, 512):

@@ -50,6 +50,37 @@ class RuleNamesTest(KafkaCase):
         self.assertNotIn(b"pay_roll", subjects)
 
     @tiers.second
+    def test_a_prefix_and_a_reader_reach_only_their_own(self) -> None:
+        for name, *options in (
+            ("bar", "--prefix", "kafka/pay_"),
+            ("dot", "--prefix", "kafka/pay."),
+            ("ann", "--read", "kafka/pay_slip"),
+            ("intern", "--read", "kafka/pay_slip"),
+        ):
+            self.secrets.add_user(name, "")
+            self.done(self.user("grant", name, *options))
+        server = self.kafka_server("--kafka-group-delay-seconds", "0")
+        self.create_topic("first", 1)
+        for owner, other, topic in (("bar", "dot", "pay_slip"), ("dot", "bar", "pay.roll")):
+            self.done(self.act(owner, "stream", "create", f"kafka/{topic}", "--partitions", "1"))
+            self.done(self.secrets.run(self.controller, "write", f"kafka/{topic}", user=owner, stdin=b"one\n"))
+            self.assertEqual(self.kcat(owner, "-C", "-t", topic, "-e"), b"one\n")
+            for name in {topic, topic.replace("_", ".")}:
+                page = f"/api/v1/streams/kafka/{name}/page"
+                statuses = [self.secrets.get(server.http, page, self.secrets.basic(user))[0] for user in (owner, other)]
+                self.assertEqual(statuses, [200, 403], name)
+                for command in (("read",), ("stream", "delete", "--seal")):
+                    self.assertRegex(self.act(other, *command, f"kafka/{name}").err, f"needs .*stream:{topic}")
+
+        self.done(self.act("ann", "group", "create", "kafka/native", "pay.slip"))
+        self.done(self.act("ann", "group", "create", "kafka/queue", "--stream", "pay_slip", "--share"))
+        self.assertEqual(self.kcat("ann", "-G", "classic", "-o", "beginning", "-e", "pay_slip"), b"one\n")
+        for group in ("kafka/native", "kafka/queue", "kafka/classic"):
+            for command in (("reset", group, "--to", "tail"), ("delete", group)):
+                self.refused(self.act("intern", "group", *command), 1, "is not the owner", "--group")
+                self.done(self.act("ann", "group", *command))
+
+    @tiers.second
     def test_a_role_and_a_command_take_the_name_of_a_topic(self) -> None:
         self.secrets.add_user("ann", "")
         self.done(self.user("grant", "ann", "--read", "kafka/_all_schemas"))

@@ -149,7 +149,9 @@ class WarningTest(SystemTest):
         self.refused(failed_start(self.path("data"), *wide), 1, "can reach 0.0.0.0", "--security on", "--security off")
         self.assertEqual(self.server().terminate(), 0)
         self.refused(failed_start(self.path("data"), *wide), 1, "--security off")
-        controller = run("controller", "--zookeeper", "127.0.0.1:1/m", "--controller-port", "0", "--http-port", "0", *wide)
+        controller = run(
+            "controller", "--zookeeper", "127.0.0.1:1/m", "--controller-port", "0", "--http-port", "0", *wide
+        )
         self.refused(controller, 1, "--security off")
         server = self.server(*wide, "--security", "off")
         status, text = server.get("/health")

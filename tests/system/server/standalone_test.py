@@ -279,7 +279,9 @@ class StandaloneTest(SystemTest):
             if probe:
                 probe.close()
         for wildcard in ("0.0.0.0", "[::]"):
-            server = self.server("--bind", wildcard, "--advertise", "localhost", "--security", "off", name="data" + wildcard)
+            server = self.server(
+                "--bind", wildcard, "--advertise", "localhost", "--security", "off", name="data" + wildcard
+            )
             for port in server.ports:
                 self.assertTrue(reaches("127.0.0.1", port), (wildcard, port))
                 if has_ipv6:
