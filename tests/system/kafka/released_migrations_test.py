@@ -175,6 +175,13 @@ class LimitsTest(LimitsCase):
 @tiers.second
 @needs_zookeeper
 class OldLevelsTest(LimitsCase):
+    def test_the_limits_of_level_4_keep_what_they_kept_and_still_apply(self):
+        self.start_cluster(unpack(SAMPLES / "level-4.tar.xz", self.directory))
+        self.assert_keeps(expected("level-4"))
+        self.cli("cluster", "finish-upgrade")
+        self.assert_keeps(expected("level-4"))
+        self.assert_limits_apply(expected("level-4"))
+
     def status(self, transaction):
         return self.cli_json("transaction", "status", "shop/payments", transaction)["status"]
 
