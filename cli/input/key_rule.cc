@@ -6,22 +6,10 @@
 #include <re2/re2.h>
 
 #include "common/base/lines.h"
-#include "common/model/utf8.h"
+#include "common/base/utf8.h"
 
 namespace millrace::cli {
 namespace {
-
-bool is_utf8(std::string_view text) {
-    unsigned char bits = 0;
-    for (const char c : text) bits |= static_cast<unsigned char>(c);
-    if (bits < 0x80) return true;
-    for (std::size_t at = 0; at < text.size();) {
-        const CodePoint found = code_point_at(text, at);
-        if (found.bytes == 1 && found.value == kReplacementCharacter) return false;
-        at += found.bytes;
-    }
-    return true;
-}
 
 class ConstantKey final : public KeyRule {
 public:

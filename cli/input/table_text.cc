@@ -2,15 +2,13 @@
 #include "cli/input/table_text.h"
 
 #include "common/base/bytes.h"
-#include "common/model/utf8.h"
+#include "common/base/utf8.h"
 
 namespace millrace::cli {
 namespace {
 
 constexpr std::string_view kFieldEscapeBytes = "\t\n\r\\";
 constexpr std::string_view kFieldEscapeLetters = "tnr\\";
-
-bool is_stray_byte(CodePoint point) { return point.value == kReplacementCharacter && point.bytes == 1; }
 
 bool is_hex_text(std::string_view text) {
     return text.size() % 2 == 0 && text.find_first_not_of("0123456789abcdefABCDEF") == std::string_view::npos;
@@ -37,15 +35,6 @@ Result<std::string> unescape_field(std::string_view text) {
 }
 
 }  // namespace
-
-bool is_valid_utf8(std::string_view bytes) {
-    while (!bytes.empty()) {
-        const CodePoint point = code_point_at(bytes, 0);
-        if (is_stray_byte(point)) return false;
-        bytes.remove_prefix(point.bytes);
-    }
-    return true;
-}
 
 Result<std::string> TableText::parse_argument(std::string_view text) const {
     if (!hex) return std::string{text};
@@ -89,7 +78,7 @@ std::string TableText::field(std::string_view bytes) const {
         const CodePoint point = code_point_at(bytes, 0);
         const bool control = point.value < 0x20 || (point.value >= 0x7F && point.value < 0xA0);
         // A byte-order mark is escaped too, because the input may start with one that is not data.
-        if (!control && !is_stray_byte(point) && point.value != '\\' && point.value != 0xFEFF) {
+        if (!control && point.is_valid() && point.value != '\\' && point.value != 0xFEFF) {
             text += bytes.substr(0, point.bytes);
             bytes.remove_prefix(point.bytes);
             continue;

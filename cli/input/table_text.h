@@ -11,8 +11,6 @@
 
 namespace millrace::cli {
 
-bool is_valid_utf8(std::string_view bytes);
-
 struct TableText {
     bool hex = false;
     bool with_secondary = false;

@@ -6,6 +6,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/base/text.h"
+#include "common/base/utf8.h"
 #include "server/frontend/json_text.h"
 
 namespace millrace::cli {
@@ -13,7 +14,7 @@ namespace millrace::cli {
 std::string entry_json(const TableEntry& entry, const EntryStyle& style) {
     nlohmann::ordered_json json;
     const auto add = [&](const std::string& name, const std::string& bytes, const std::string& text) {
-        if (style.format.hex || !is_valid_utf8(text)) {
+        if (style.format.hex || !is_utf8(text)) {
             json[name + "_hex"] = to_hex(as_bytes(bytes));
         } else {
             json[name] = text;

@@ -9,6 +9,7 @@
 #include "common/auth/rules.h"
 #include "common/auth/text.h"
 #include "common/base/lines.h"
+#include "common/base/percent.h"
 #include "common/base/text.h"
 #include "common/model/segment_name.h"
 
@@ -46,16 +47,6 @@ std::string percent_encoded(std::string_view name) {
             text += "%" + encode_hex({&c, 1});
     }
     return text;
-}
-
-std::string percent_decoded(std::string_view text) {
-    std::string name;
-    for (std::size_t i = 0; i < text.size(); ++i) {
-        const auto byte = text[i] == '%' ? decode_hex(text.substr(i + 1, 2)) : std::nullopt;
-        name += byte ? *byte : std::string{text[i]};
-        if (byte) i += 2;
-    }
-    return name;
 }
 
 std::string whole_seconds(WallTime time) {

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "common/base/utf8.h"
 #include "common/cluster/records.h"
 
 namespace millrace::cluster {
@@ -30,10 +31,7 @@ void NodeReport::limit_size() {
     troubles.resize(std::min(troubles.size(), kTroublesMax));
     const auto cut = [&](std::string& sentence) {
         if (sentence.size() <= kTroubleBytesMax) return;
-        std::size_t end = kTroubleBytesMax - kCut.size();
-        // Do not cut inside a character of UTF-8.
-        while (end > 0 && (static_cast<unsigned char>(sentence[end]) & 0xc0) == 0x80) --end;
-        sentence.replace(end, std::string::npos, kCut);
+        sentence.replace(utf8_prefix(sentence, kTroubleBytesMax - kCut.size()).size(), std::string::npos, kCut);
     };
     for (Trouble& trouble : troubles) cut(trouble.sentence);
     for (ChoreReport& chore : chores.all) cut(chore.obstacle);

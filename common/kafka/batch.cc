@@ -7,7 +7,7 @@
 
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
-#include "common/kafka/varint.h"
+#include "common/base/varint.h"
 
 namespace millrace::kafka {
 namespace {

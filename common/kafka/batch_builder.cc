@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <array>
 
-#include "common/kafka/varint.h"
+#include "common/base/varint.h"
 
 namespace millrace::kafka {
 namespace {

@@ -10,7 +10,7 @@
 #include <cstring>
 
 #include "common/base/binary.h"
-#include "common/model/utf8.h"
+#include "common/base/utf8.h"
 
 namespace millrace {
 namespace {
@@ -163,13 +163,7 @@ std::uint64_t murmur3_of_utf16(std::string_view text, std::int32_t seed) {
 
 double record_key_position(ByteView key) {
     const std::string_view text = as_text(key);
-    for (std::size_t at = 0; at < text.size();) {
-        const CodePoint point = code_point_at(text, at);
-        if (point.value == kReplacementCharacter && point.bytes == 1)
-            return position_of_hash(murmur3_x64_128(key, kRoutingKeySeed));
-        at += point.bytes;
-    }
-    return routing_position(text);
+    return is_utf8(text) ? routing_position(text) : position_of_hash(murmur3_x64_128(key, kRoutingKeySeed));
 }
 
 double position_of_hash(std::uint64_t hash) {

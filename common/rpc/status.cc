@@ -2,6 +2,7 @@
 //
 // Converts between our error codes and gRPC's. Clients decide by the status whether to retry, so a permanent error must
 // not map to a retryable status (docs/protocol/controller.md, "Status codes").
+#include "common/base/utf8.h"
 #include "common/rpc/rpc.h"
 
 namespace millrace::rpc {
@@ -123,13 +124,11 @@ StatusCode status_of(const Error& error) {
 
 std::string status_text(const Error& error) {
     const std::string& text = error.detail();
-    std::size_t character = 0;  // offset of the current character
     std::size_t travels = 0;
     for (std::size_t i = 0; i < text.size(); ++i) {
         const auto byte = static_cast<unsigned char>(text[i]);
-        if ((byte & 0xc0) != 0x80) character = i;  // not a UTF-8 continuation byte
         travels += byte < 0x20 || byte > 0x7e || byte == '%' ? 3 : 1;
-        if (travels > kMaxStatusTextBytes) return text.substr(0, i - character < 4 ? character : i);
+        if (travels > kMaxStatusTextBytes) return std::string{utf8_prefix(text, i)};
     }
     return text;
 }

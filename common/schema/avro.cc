@@ -3,6 +3,7 @@
 // Avro behind the interface of schema.h.
 #include <algorithm>
 
+#include "common/base/varint.h"
 #include "common/schema/avro_plan.h"
 #include "common/schema/avro_scalars.h"
 #include "common/schema/formats.h"

@@ -4,6 +4,8 @@
 #include <algorithm>
 #include <bit>
 
+#include "common/base/utf8.h"
+#include "common/base/varint.h"
 #include "common/schema/avro_plan.h"
 
 namespace millrace::schema::avro {
@@ -12,11 +14,7 @@ namespace {
 // Gives each byte the character of its number.
 std::string latin1_text(std::string_view bytes) {
     std::string text;
-    for (const char byte : bytes) {
-        const auto code = static_cast<unsigned char>(byte);
-        if (code >= 0x80) text += static_cast<char>(0xC0 | code >> 6);
-        text += code < 0x80 ? byte : static_cast<char>(code & 0xBF);
-    }
+    for (const char byte : bytes) append_code_point(text, static_cast<unsigned char>(byte));
     return text;
 }
 

@@ -6,6 +6,7 @@
 #include <tuple>
 #include <utility>
 
+#include "common/base/varint.h"
 #include "common/schema/avro_scalars.h"
 
 namespace millrace::schema::avro {

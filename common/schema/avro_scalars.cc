@@ -7,6 +7,7 @@
 #include <cmath>
 
 #include "common/base/base64.h"
+#include "common/base/varint.h"
 
 namespace millrace::schema::avro {
 namespace {

@@ -2,6 +2,7 @@
 #include "common/schema/events.h"
 
 #include "common/base/text.h"
+#include "common/base/varint.h"
 #include "common/schema/scalars.h"
 
 namespace millrace::schema {

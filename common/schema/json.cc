@@ -10,6 +10,7 @@
 
 #include "common/base/base64.h"
 #include "common/base/lines.h"
+#include "common/base/utf8.h"
 #include "common/schema/scalars.h"
 #include "common/schema/walk.h"
 
@@ -181,20 +182,6 @@ void dump_into(std::string& out, const Json& value, Json::Form form) {
     }
 }
 
-// Returns the length of the character of two to four bytes at the start, or 0 if RFC 3629 forbids these bytes.
-std::size_t sequence_length(std::string_view text) {
-    const auto byte = [text](std::size_t i) { return static_cast<unsigned char>(text[i]); };
-    const std::size_t length = byte(0) >= 0xF0 ? 4 : byte(0) >= 0xE0 ? 3 : 2;
-    if (byte(0) < 0xC2 || byte(0) > 0xF4 || text.size() < length) return 0;
-    const unsigned least = byte(0) == 0xE0 ? 0xA0 : byte(0) == 0xF0 ? 0x90 : 0x80;
-    const unsigned most = byte(0) == 0xED ? 0x9F : byte(0) == 0xF4 ? 0x8F : 0xBF;
-    if (byte(1) < least || byte(1) > most) return 0;
-    for (std::size_t i = 2; i < length; ++i) {
-        if ((byte(i) & 0xC0) != 0x80) return 0;
-    }
-    return length;
-}
-
 template <class Real>
 void append_any_real(std::string& out, Real number) {
     if (!std::isfinite(number)) {
@@ -278,9 +265,9 @@ bool append_string(std::string& out, std::string_view text) {
     for (std::size_t at = 0; at < text.size();) {
         const auto byte = static_cast<unsigned char>(text[at]);
         if (byte >= 0x80) {
-            const std::size_t length = sequence_length(text.substr(at));
-            if (length == 0) return false;
-            at += length;
+            const CodePoint point = code_point_at(text, at);
+            if (!point.is_valid()) return false;
+            at += point.bytes;
         } else if (byte >= 0x20 && byte != '"' && byte != '\\') {
             ++at;
         } else {

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <memory>
 
+#include "common/base/percent.h"
 #include "common/schema/formats.h"
 #include "common/schema/scalars.h"
 
@@ -77,20 +78,12 @@ bool is_string_list(const Json& list) {
            std::ranges::all_of(list.items, [](const Json& item) { return item.is(Json::Kind::kString); });
 }
 
-// Undoes the escapes of a URI's fragment, and then those of a JSON Pointer.
+// Undoes the escapes of a URI's fragment and those of a JSON Pointer.
 std::string unescaped(std::string_view part) {
     std::string plain;
-    for (std::size_t at = 0; at < part.size(); ++at) {
-        if (part[at] == '%' && at + 2 < part.size() && hex_value(part[at + 1]) >= 0 && hex_value(part[at + 2]) >= 0) {
-            plain += static_cast<char>(hex_value(part[at + 1]) * 16 + hex_value(part[at + 2]));
-            at += 2;
-        } else if (part[at] == '~' && at + 1 < part.size()) {
-            plain += part[++at] == '1' ? '/' : '~';
-        } else {
-            plain += part[at];
-        }
-    }
-    return plain;
+    for (std::size_t at; (at = part.find('~')) != part.npos && at + 1 < part.size(); part.remove_prefix(at + 2))
+        plain += percent_decoded(part.substr(0, at)) + (part[at + 1] == '1' ? '/' : '~');
+    return plain + percent_decoded(part);
 }
 
 // Follows one part of a JSON Pointer. `at` and the result may be null.

@@ -8,6 +8,7 @@
 #include <re2/re2.h>
 
 #include "common/base/text.h"
+#include "common/base/utf8.h"
 
 namespace millrace::schema::jsonschema {
 namespace {
@@ -324,8 +325,7 @@ Patterns::Match Patterns::match(const std::string& pattern, std::string_view tex
     const Compiled& one = compiled().at(pattern);
     if (!walk.spend(16 + pattern.size() / 16 + text.size() * one.threads / 4)) return Match::kNo;
     if (one.program == nullptr) return Match::kUnknown;
-    const auto length =
-        static_cast<std::size_t>(std::ranges::count_if(text, [](char c) { return (c & 0xC0) != 0x80; }));
+    const auto length = count_code_points(text);
     const bool fits = length >= one.least && length <= one.most &&
                       RE2::PartialMatch(re2::StringPiece{text.data(), text.size()}, *one.program);
     return fits ? Match::kYes : Match::kNo;

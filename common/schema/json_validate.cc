@@ -3,6 +3,7 @@
 // Checks a value against a JSON Schema.
 #include <algorithm>
 
+#include "common/base/utf8.h"
 #include "common/schema/json_documents.h"
 
 namespace millrace::schema::jsonschema {
@@ -134,8 +135,7 @@ private:
     }
 
     bool check_string(const Json& schema, const Json& value) {
-        const auto characters = std::ranges::count_if(value.text, [](char c) { return (c & 0xC0) != 0x80; });
-        if (!check_count(schema, "Length", static_cast<std::size_t>(characters), value)) return false;
+        if (!check_count(schema, "Length", count_code_points(value.text), value)) return false;
         const Json* const pattern = schema.find("pattern");
         return pattern == nullptr || matches(pattern->text, value.text) || breaks(value, *pattern);
     }

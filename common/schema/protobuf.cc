@@ -12,6 +12,7 @@
 
 #include "common/base/base64.h"
 #include "common/base/lines.h"
+#include "common/base/varint.h"
 #include "common/schema/formats.h"
 #include "common/schema/protobuf_forms.h"
 #include "common/schema/protobuf_kinds.h"

@@ -8,6 +8,7 @@
 
 #include <google/protobuf/io/coded_stream.h>
 
+#include "common/base/varint.h"
 #include "common/schema/protobuf_values.h"
 
 namespace millrace::schema::protobuf {

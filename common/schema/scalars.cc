@@ -284,9 +284,4 @@ std::optional<std::int64_t> ticks_in(std::string_view text, TimeForm form) {
     return ticks;
 }
 
-void append_varint(std::string& out, std::uint64_t number) {
-    for (; number >= 0x80; number >>= 7) out += static_cast<char>(number | 0x80);
-    out += static_cast<char>(number);
-}
-
 }  // namespace millrace::schema

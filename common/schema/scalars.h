@@ -69,27 +69,4 @@ struct Instant {
 // Like ticks_in(), but for all years from 0 to 9999, whose nanoseconds exceed 64 bits.
 std::optional<Instant> instant_in(std::string_view text);
 
-void append_varint(std::string& out, std::uint64_t number);
-inline void append_zigzag(std::string& out, std::int64_t number) {
-    append_varint(out, static_cast<std::uint64_t>(number) << 1 ^ static_cast<std::uint64_t>(number >> 63));
-}
-
-// Removes a varint from the front. Returns false if it is cut off or exceeds 64 bits.
-inline bool take_varint(std::string_view& rest, std::uint64_t& number) {
-    number = 0;
-    for (unsigned shift = 0; shift < 64 && !rest.empty(); shift += 7) {
-        const auto byte = static_cast<unsigned char>(rest.front());
-        rest.remove_prefix(1);
-        number |= static_cast<std::uint64_t>(byte & 0x7F) << shift;
-        if (byte < 0x80) return shift < 63 || byte < 2;
-    }
-    return false;
-}
-inline bool take_zigzag(std::string_view& rest, std::int64_t& number) {
-    std::uint64_t raw = 0;
-    const bool whole = take_varint(rest, raw);
-    number = static_cast<std::int64_t>(raw >> 1 ^ (0 - (raw & 1)));
-    return whole;
-}
-
 }  // namespace millrace::schema

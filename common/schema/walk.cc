@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/schema/walk.h"
 
+#include "common/base/utf8.h"
 #include "common/schema/json.h"
 
 namespace millrace::schema {
@@ -12,11 +13,10 @@ constexpr std::size_t kPathBytesMax = 300;
 constexpr std::size_t kFaultSteps = 16;
 
 std::string escaped_start(std::string_view text) {
-    std::size_t end = std::min(text.size(), kShownBytes);
-    while (end > 0 && end < text.size() && (text[end] & 0xC0) == 0x80) --end;
+    const std::string_view start = utf8_prefix(text, kShownBytes);
     std::string json;
-    if (!append_string(json, text.substr(0, end))) return "(not UTF-8)";
-    return json.substr(1, json.size() - 2) + (end < text.size() ? "..." : "");
+    if (!append_string(json, start)) return "(not UTF-8)";
+    return json.substr(1, json.size() - 2) + (start.size() < text.size() ? "..." : "");
 }
 
 }  // namespace

@@ -7,26 +7,10 @@
 #include <set>
 
 #include "common/base/text.h"
+#include "common/base/utf8.h"
 
 namespace millrace::telemetry {
 namespace {
-
-// Returns the length of the character at the start of the text, or 0 if it is not UTF-8.
-std::size_t character_bytes(std::string_view text) {
-    const auto byte = [text](std::size_t at) { return at < text.size() ? static_cast<unsigned char>(text[at]) : 0; };
-    const int first = byte(0);
-    if (first < 0x80) return 1;
-    if (first < 0xc2 || first > 0xf4) return 0;
-    // The second byte rules out overlong forms, surrogates, and numbers beyond Unicode.
-    const int low = first == 0xe0 ? 0xa0 : first == 0xf0 ? 0x90 : 0x80;
-    const int high = first == 0xed ? 0x9f : first == 0xf4 ? 0x8f : 0xbf;
-    if (byte(1) < low || byte(1) > high) return 0;
-    const std::size_t length = first < 0xe0 ? 2 : first < 0xf0 ? 3 : 4;
-    for (std::size_t at = 2; at < length; ++at) {
-        if ((byte(at) & 0xc0) != 0x80) return 0;
-    }
-    return length;
-}
 
 // Returns the position of the first " key=", or the text's size.
 std::size_t start_of_fields(std::string_view text) {
@@ -66,18 +50,18 @@ void append_json_string(std::string& line, std::string_view text, std::size_t by
     const std::size_t begin = line.size();
     std::size_t cut = begin;  // the last end of a character that leaves room for "..."
     while (!text.empty()) {
-        const std::size_t length = character_bytes(text);
+        const CodePoint point = code_point_at(text, 0);
         const auto first = static_cast<unsigned char>(text.front());
-        if (length == 0) {
+        if (!point.is_valid()) {
             line += "\\ufffd";
         } else if (first == '"' || first == '\\') {
             line.append(1, '\\').append(1, text.front());
         } else if (first < 0x20 || first == 0x7f) {
             line += "\\u" + hex_digits(first, 4);
         } else {
-            line += text.substr(0, length);
+            line += text.substr(0, point.bytes);
         }
-        text.remove_prefix(std::max<std::size_t>(length, 1));
+        text.remove_prefix(point.bytes);
         if (line.size() - begin > bytes_max) {
             line.resize(cut);
             line += "...";

@@ -3,6 +3,7 @@
 #include <array>
 
 #include "common/base/text.h"
+#include "common/base/utf8.h"
 #include "common/wire/messages.h"
 
 namespace millrace::wire {
@@ -72,9 +73,7 @@ private:
 
 std::string quoted(std::string_view text) {
     std::string out = "\"";
-    std::size_t shown = std::min(text.size(), kShownTextBytes);
-    // Cut at a character boundary.
-    while (shown < text.size() && shown > 0 && (static_cast<unsigned char>(text[shown]) & 0xC0) == 0x80) --shown;
+    const std::size_t shown = utf8_prefix(text, kShownTextBytes).size();
     for (const char c : text.substr(0, shown)) {
         const auto byte = static_cast<unsigned char>(c);
         if (c == '"' || c == '\\')

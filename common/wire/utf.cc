@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <cstring>
 
-#include "common/model/utf8.h"
+#include "common/base/utf8.h"
 
 namespace millrace::wire {
 namespace {
@@ -51,25 +51,6 @@ std::byte* put_modified(char32_t c, std::byte* out) {
     if (c < 0x10000) return put_three(c, out);
     out = put_three(0xD800 + ((c - 0x10000) >> 10), out);
     return put_three(0xDC00 + ((c - 0x10000) & 0x3FF), out);
-}
-
-void append_utf8(char32_t c, std::string& text) {
-    if (c < 0x80) {
-        text += static_cast<char>(c);
-        return;
-    }
-    if (c < 0x800) {
-        text += static_cast<char>(0xC0 | (c >> 6));
-    } else {
-        if (c < 0x10000) {
-            text += static_cast<char>(0xE0 | (c >> 12));
-        } else {
-            text += static_cast<char>(0xF0 | (c >> 18));
-            text += static_cast<char>(0x80 | ((c >> 12) & 0x3F));
-        }
-        text += static_cast<char>(0x80 | ((c >> 6) & 0x3F));
-    }
-    text += static_cast<char>(0x80 | (c & 0x3F));
 }
 
 // Decodes the two- or three-byte unit at `at`, or returns -1. Accepts overlong encodings: NUL uses one, and other
@@ -127,7 +108,7 @@ bool decode_utf(ByteView bytes, std::string& text) {
         } else if ((lead & 0xE0) == 0xC0) {
             const std::int32_t unit = unit_at(in, at, 2);
             if (unit < 0) return false;
-            append_utf8(static_cast<char32_t>(unit), text);
+            append_code_point(text, static_cast<char32_t>(unit));
             at += 2;
         } else if ((lead & 0xF0) == 0xE0) {
             const std::int32_t unit = unit_at(in, at, 3);
@@ -136,13 +117,13 @@ bool decode_utf(ByteView bytes, std::string& text) {
             if (is_high_surrogate(unit) && at < in.size() && static_cast<unsigned char>(in[at]) == 0xED) {
                 const std::int32_t low = unit_at(in, at, 3);
                 if (is_low_surrogate(low)) {
-                    append_utf8(static_cast<char32_t>(0x10000 + ((unit - 0xD800) << 10) + (low - 0xDC00)), text);
+                    append_code_point(text, static_cast<char32_t>(0x10000 + ((unit - 0xD800) << 10) + (low - 0xDC00)));
                     at += 3;
                     continue;
                 }
             }
             const bool half = is_high_surrogate(unit) || is_low_surrogate(unit);
-            append_utf8(half ? kReplacementCharacter : static_cast<char32_t>(unit), text);
+            append_code_point(text, half ? kReplacementCharacter : static_cast<char32_t>(unit));
         } else {
             const CodePoint c = code_point_at(in, at);
             if (c.bytes != 4) return false;

@@ -1,10 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "segmentstore/groups/queue_change.h"
 
-#include <array>
-
 #include "common/base/binary.h"
-#include "common/kafka/varint.h"
+#include "common/base/varint.h"
 
 namespace millrace::kafka::groups {
 namespace {
@@ -13,8 +11,7 @@ constexpr std::uint8_t kQueueItem = 14;
 constexpr std::uint8_t kRangesItem = 15;
 
 void write_queue_number(ByteBuffer& bytes, std::int64_t number) {
-    std::array<std::byte, kVarintBytesMax> digits{};
-    bytes.append({digits.data(), put_varint(digits.data(), static_cast<std::uint64_t>(number))});
+    append_varint(bytes, static_cast<std::uint64_t>(number));
 }
 
 std::int64_t read_queue_number(BigEndianReader& in, std::int64_t highest) {

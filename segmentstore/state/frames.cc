@@ -7,7 +7,7 @@
 
 #include "common/base/binary.h"
 #include "common/base/error_reasons.h"
-#include "common/kafka/varint.h"
+#include "common/base/varint.h"
 #include "segmentstore/state/index_entry.h"
 
 namespace millrace::container {
@@ -401,10 +401,10 @@ void encode_positions_frame(EventPosition from, EventPosition until, std::span<c
     out.i64(until - from);
     PlacedRecord last{from};
     for (const PlacedRecord& one : records) {
-        std::array<std::byte, 3 * kafka::kVarintBytesMax> entry{};
-        std::byte* end = kafka::put_varint(entry.data(), static_cast<std::uint64_t>(one.position - last.end()));
-        end = kafka::put_varint(end, kafka::fold_sign(one.offset - last.offset));
-        end = kafka::put_varint(end, static_cast<std::uint64_t>(one.event_bytes - kPrefixLength));
+        std::array<std::byte, 3 * kVarintBytesMax> entry{};
+        std::byte* end = put_varint(entry.data(), static_cast<std::uint64_t>(one.position - last.end()));
+        end = put_varint(end, fold_sign(one.offset - last.offset));
+        end = put_varint(end, static_cast<std::uint64_t>(one.event_bytes - kPrefixLength));
         out.bytes({entry.data(), end});
         last = one;
     }
@@ -421,10 +421,10 @@ Result<std::vector<PlacedRecord>> decode_positions_frame(ByteView frame, EventPo
         std::uint64_t gap = 0;
         std::uint64_t step = 0;
         std::uint32_t value_bytes = 0;
-        if (!kafka::take_varint(rest, gap) || !kafka::take_varint(rest, step) ||
-            !kafka::take_varint(rest, value_bytes) || std::cmp_greater(std::max(gap, step / 2), kTopicNumberMax))
+        if (!take_varint(rest, gap) || !take_varint(rest, step) || !take_varint(rest, value_bytes) ||
+            std::cmp_greater(std::max(gap, step / 2), kTopicNumberMax))
             return malformed;
-        last = {last.end() + static_cast<std::int64_t>(gap), last.offset + kafka::unfold_sign(step),
+        last = {last.end() + static_cast<std::int64_t>(gap), last.offset + unfold_sign(step),
                 kPrefixLength + value_bytes};
         if (last.end() - from > head.event_bytes || last.offset.number() < 0 || last.offset.number() > kTopicNumberMax)
             return malformed;

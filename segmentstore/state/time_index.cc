@@ -6,6 +6,7 @@
 #include <cstdlib>
 #include <utility>
 
+#include "common/base/varint.h"
 #include "common/runtime/mutant.h"
 #include "segmentstore/state/time_marks.h"
 
@@ -21,35 +22,17 @@ constexpr std::int64_t kClockSkew = 60;
 
 std::int64_t second_of(std::int64_t time_ms) { return std::clamp<std::int64_t>(time_ms / 1000, 0, kLastSecond); }
 
-void put_varint(std::int64_t value, std::string& out) {
-    for (; value >= 0x80; value >>= 7) out.push_back(static_cast<char>((value & 0x7f) | 0x80));
-    out.push_back(static_cast<char>(value));
-}
-
-// Returns -1 if the bytes end early, or are not the shortest encoding of a 63-bit number.
-std::int64_t take_varint(std::string_view& in) {
-    std::int64_t value = 0;
-    for (int shift = 0; shift < 63 && !in.empty(); shift += 7) {
-        const auto byte = static_cast<std::uint8_t>(in.front());
-        in.remove_prefix(1);
-        value |= std::int64_t{byte & 0x7f} << shift;
-        if (byte < 0x80) return byte == 0 && shift > 0 ? -1 : value;
-    }
-    return -1;
-}
-
 void put_mark(TimeMark before, TimeMark mark, std::string& out) {
-    const std::int64_t step = mark.second - before.second;
-    put_varint(step >= 0 ? 2 * step : -2 * step - 1, out);
-    put_varint(mark.end - before.end, out);
+    append_zigzag(out, mark.second - before.second);
+    append_varint(out, static_cast<std::uint64_t>(mark.end - before.end));
 }
 
 // Advances `mark` to the next mark. Returns false if there is no valid one.
 bool take_mark(std::string_view& in, TimeMark& mark, std::int64_t length) {
-    const std::int64_t step = take_varint(in);
-    const std::int64_t growth = take_varint(in);
+    const std::int64_t step = take_shortest_varint(in);
+    const std::int64_t growth = take_shortest_varint(in);
     if (step < 0 || growth <= 0 || growth > length - mark.end) return false;
-    mark.second += step % 2 == 0 ? step / 2 : -(step / 2) - 1;
+    mark.second += unfold_sign(static_cast<std::uint64_t>(step));
     mark.end += growth;
     return mark.second >= 0 && mark.second <= kLastSecond;
 }

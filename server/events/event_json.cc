@@ -5,6 +5,7 @@
 #include <cstring>
 
 #include "client/reader/run_cutter.h"
+#include "common/base/utf8.h"
 #include "common/schema/events.h"
 #include "common/wire/records.h"
 #include "server/events/record_json.h"
@@ -29,11 +30,6 @@ bool holds_text(std::string_view text, std::string_view part) {
     return !text.empty() && ::memmem(text.data(), text.size(), part.data(), part.size()) != nullptr;
 }
 
-std::string_view without_last_character(std::string_view text) {
-    for (int i = 0; i < 3 && !text.empty() && (text.back() & 0xC0) == 0x80; ++i) text.remove_suffix(1);
-    return text.substr(0, text.empty() ? 0 : text.size() - 1);
-}
-
 void append_content(std::string& out, EventView::Format format, std::string_view bytes, bool cut) {
     if (format == EventView::Format::kJson && !cut) {
         if (const Result<schema::Json> value = schema::Json::parse(bytes)) {
@@ -43,7 +39,8 @@ void append_content(std::string& out, EventView::Format format, std::string_view
     }
     if (format != EventView::Format::kBase64) {
         if (append_text_field(out, "text", bytes)) return;
-        if (cut && append_text_field(out, "text", without_last_character(bytes))) return;
+        // The cut may have split the last character.
+        if (cut && append_text_field(out, "text", utf8_prefix(bytes, bytes.size() - 1))) return;
     }
     schema::append_base64(out.append(",\"data\":"), bytes);
 }

@@ -13,7 +13,7 @@
 #include "common/base/base64.h"
 #include "common/base/crc32c.h"
 #include "common/base/text.h"
-#include "common/model/utf8.h"
+#include "common/base/utf8.h"
 #include "common/schema/json.h"
 
 namespace millrace::server::events {
@@ -54,13 +54,6 @@ bool has_equal_numbers(std::span<std::uint32_t> numbers) {
         }
     }
     return false;
-}
-
-void append_code_point(std::string& out, char32_t point) {
-    constexpr char32_t kLeads[] = {0x00, 0xC0, 0xE0, 0xF0};
-    int more = point < 0x80 ? 0 : point < 0x800 ? 1 : point < 0x10000 ? 2 : 3;
-    out += static_cast<char>(kLeads[more] | point >> (6 * more));
-    while (more-- > 0) out += static_cast<char>(0x80 | (point >> (6 * more) & 0x3F));
 }
 
 }  // namespace

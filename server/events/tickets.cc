@@ -8,6 +8,7 @@
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
 #include "common/base/text.h"
+#include "common/base/varint.h"
 #include "common/model/routing_hash.h"
 
 namespace millrace::server::events {
@@ -34,24 +35,6 @@ std::optional<std::string> opened_ticket(std::string_view text, std::uint8_t ver
     return std::string{as_text(body.subspan(1))};
 }
 
-void put_varint(ByteBuffer& out, std::int64_t number) {
-    for (; number > 0x7f; number >>= 7) out.push_back(static_cast<std::byte>(number | 0x80));
-    out.push_back(static_cast<std::byte>(number));
-}
-
-// Accepts only the shortest form of a number below 2^63.
-std::int64_t take_varint(BigEndianReader& in) {
-    std::int64_t number = 0;
-    for (int shift = 0; shift < 63; shift += 7) {
-        const std::int64_t byte = in.u8();
-        number |= (byte & 0x7f) << shift;
-        if (byte == 0 && shift > 0) break;
-        if (byte < 0x80) return number;
-    }
-    in.fail();
-    return 0;
-}
-
 }  // namespace
 
 Result<std::string> position_text(const Position& position) {
@@ -59,8 +42,8 @@ Result<std::string> position_text(const Position& position) {
     bytes.push_back(std::byte{kPositionV1});
     std::int64_t previous = 0;
     for (const auto& [segment, offset] : position.offsets) {
-        put_varint(bytes, segment.value - previous);
-        put_varint(bytes, offset);
+        append_varint(bytes, static_cast<std::uint64_t>(segment.value - previous));
+        append_varint(bytes, static_cast<std::uint64_t>(offset));
         previous = segment.value;
     }
     std::string text = sealed_ticket(std::move(bytes), position.stream.to_string());
@@ -78,10 +61,10 @@ Result<Position> parse_position(std::string_view text, const StreamName& stream)
     if (!body || text.size() > kPositionBytesMax) return wrong();
     Position position{stream, {}};
     std::int64_t segment = 0;
-    for (BigEndianReader in{as_bytes(*body)}; in.remaining() > 0;) {
-        const std::int64_t step = take_varint(in);
-        const std::int64_t offset = take_varint(in);
-        if (in.failed() || step > INT64_MAX - segment) return wrong();
+    for (std::string_view rest = *body; !rest.empty();) {
+        const std::int64_t step = take_shortest_varint(rest);
+        const std::int64_t offset = take_shortest_varint(rest);
+        if (step < 0 || offset < 0 || step > INT64_MAX - segment) return wrong();
         segment += step;
         if (!position.offsets.emplace(SegmentId{segment}, offset).second) return wrong();
     }
@@ -102,8 +85,8 @@ std::string WriterTicket::text(const StreamName& stream) const {
     BigEndianWriter out{bytes};
     out.u8(kWriterV1);
     out.bytes(as_bytes(name));
-    put_varint(bytes, epoch.number());
-    put_varint(bytes, home.value);
+    append_varint(bytes, static_cast<std::uint64_t>(epoch.number()));
+    append_varint(bytes, static_cast<std::uint64_t>(home.value));
     return sealed_ticket(std::move(bytes), stream.to_string() + " " + user);
 }
 
@@ -111,9 +94,10 @@ Result<WriterTicket> WriterTicket::parse(std::string_view text, const StreamName
     const std::string body = opened_ticket(text, kWriterV1, stream.to_string() + " " + user).value_or("");
     BigEndianReader in{as_bytes(body)};
     const ByteView name = in.bytes(kNameBytes);
-    const std::int64_t epoch = take_varint(in);
-    const SegmentId home{take_varint(in)};
-    if (in.failed() || in.remaining() > 0 || epoch > INT32_MAX || home.epoch().number() > epoch) {
+    ByteView rest = in.rest();
+    const std::int64_t epoch = take_shortest_varint(rest);
+    const SegmentId home{take_shortest_varint(rest)};
+    if (epoch < 0 || home.value < 0 || !rest.empty() || epoch > INT32_MAX || home.epoch().number() > epoch) {
         return Error{ErrorCode::kInvalidArgument,
                      "the server has not issued this writer id to this user for this stream; get one with POST "
                      "/api/v1/streams/" +

@@ -7,7 +7,7 @@
 #include <tuple>
 #include <utility>
 
-#include "common/auth/crypto.h"
+#include "common/base/percent.h"
 #include "common/telemetry/audit.h"
 #include "server/kafka/group_requests.h"
 #include "server/kafka/handlers.h"
@@ -31,17 +31,6 @@ struct AclRow {
     auto operator<=>(const AclRow&) const = default;
 };
 
-std::string without_escapes(std::string_view name) {
-    std::string plain;
-    for (std::size_t at = 0; at < name.size(); ++at) {
-        const auto byte =
-            name[at] == '%' && at + 2 < name.size() ? auth::decode_hex(name.substr(at + 1, 2)) : std::nullopt;
-        plain += byte.value_or(std::string{name[at]});
-        if (byte) at += 2;
-    }
-    return plain;
-}
-
 // Adds what the user may do with the objects that `rule` names among those whose resources begin with `start`.
 void add_acl_rows(const auth::User& user, const auth::Rule& rule, AclResource type, const std::string& start,
                   std::set<AclRow>& rows) {
@@ -57,7 +46,7 @@ void add_acl_rows(const auth::User& user, const auth::Rule& rule, AclResource ty
     const bool is_prefix = name.size() > 1 && name.find('*') == name.size() - 1;
     if (is_prefix) name.pop_back();
     const auto add = [&](AclOperation operation, AclPermission permission = AclPermission::kAllow) {
-        rows.insert({type, without_escapes(name), is_prefix ? AclPattern::kPrefixed : AclPattern::kLiteral, operation,
+        rows.insert({type, percent_decoded(name), is_prefix ? AclPattern::kPrefixed : AclPattern::kLiteral, operation,
                      permission});
     };
     // An earlier rule may hide this one.

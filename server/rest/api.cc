@@ -126,7 +126,7 @@ std::string scope_to_charge(const Job& job) {
 
 Result<void> decode_target(Job& job, const std::string& query) {
     for (const auto& [name, encoded] : job.match.names) {
-        MR_TRY(job.path[name], percent_decoded(encoded));
+        MR_TRY(job.path[name], url_decoded(encoded));
         // The registry has rules and error codes of its own for these. A share group's id may be any text.
         if (name == "subject" || name == "version" || name == "id") continue;
         if (name == "stream" && may_name_topic(job.path[name])) continue;

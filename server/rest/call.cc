@@ -2,8 +2,8 @@
 #include "server/rest/call.h"
 
 #include <algorithm>
-#include <charconv>
 
+#include "common/base/percent.h"
 #include "common/base/text.h"
 #include "server/frontend/json_text.h"
 
@@ -75,22 +75,9 @@ Result<std::int64_t> Call::number(const std::string& name, std::int64_t min, std
     return bad_input("the query lacks the parameter " + name);
 }
 
-Result<std::string> percent_decoded(std::string_view text) {
-    std::string decoded;
-    for (std::size_t i = 0; i < text.size(); ++i) {
-        if (text[i] != '%') {
-            decoded += text[i];
-            continue;
-        }
-        const std::string_view digits = text.substr(i + 1, 2);
-        unsigned char byte = 0;
-        if (std::from_chars(digits.data(), digits.data() + digits.size(), byte, 16).ptr - digits.data() != 2) {
-            return bad_input("a % in the URL must come before two hexadecimal digits");
-        }
-        decoded += static_cast<char>(byte);
-        i += 2;
-    }
-    return decoded;
+Result<std::string> url_decoded(std::string_view text) {
+    if (has_stray_percent(text)) return bad_input("a % in the URL must come before two hexadecimal digits");
+    return percent_decoded(text);
 }
 
 Result<std::map<std::string, std::string>> parse_query(std::string_view query) {
@@ -101,8 +88,8 @@ Result<std::map<std::string, std::string>> parse_query(std::string_view query) {
         if (pair.empty()) continue;
         std::ranges::replace(pair, '+', ' ');
         const std::size_t equals = pair.find('=');
-        MR_TRY(std::string name, percent_decoded(pair.substr(0, equals)));
-        MR_TRY(std::string value, percent_decoded(equals == pair.npos ? "" : pair.substr(equals + 1)));
+        MR_TRY(std::string name, url_decoded(pair.substr(0, equals)));
+        MR_TRY(std::string value, url_decoded(equals == pair.npos ? "" : pair.substr(equals + 1)));
         if (parameters.try_emplace(name, value).first->second != value) {
             return bad_input("the query has two values for '" + name.substr(0, 100) + "'; give one");
         }

@@ -60,7 +60,7 @@ struct Call {
 
 // The functions that read a request fail with kInvalidArgument, and name the field.
 
-Result<std::string> percent_decoded(std::string_view text);
+Result<std::string> url_decoded(std::string_view text);
 Result<std::map<std::string, std::string>> parse_query(std::string_view query);
 Result<Body> parse_body(const std::string& text);
 

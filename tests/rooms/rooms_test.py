@@ -79,6 +79,7 @@ OUTSIDE = [
             "segmentstore/storage/s3/",
         ),
     ),
+    (r"<boost/locale/", ("common/base/",)),
     (r"<boost/beast/", ("common/http/",)),
     # Buffers and addresses are values; everything else of Asio is a seam's business.
     (

@@ -2,8 +2,8 @@
 #include "common/kafka/messages/field_reader.h"
 
 #include "common/base/binary.h"
+#include "common/base/varint.h"
 #include "common/kafka/messages/codec.h"
-#include "common/kafka/varint.h"
 
 namespace millrace::kafka {
 

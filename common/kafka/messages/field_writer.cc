@@ -5,7 +5,7 @@
 #include <cstring>
 
 #include "common/base/binary.h"
-#include "common/kafka/varint.h"
+#include "common/base/varint.h"
 
 namespace millrace::kafka {
 namespace {

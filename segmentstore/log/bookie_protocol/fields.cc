@@ -1,26 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "segmentstore/log/bookie_protocol/fields.h"
 
+#include "common/base/varint.h"
+
 namespace millrace::bookkeeper {
 namespace {
 
 // Protobuf's wire types.
 constexpr std::uint64_t kVarintType = 0, kFixed64Type = 1, kLengthType = 2, kFixed32Type = 5;
 
-std::size_t varint_size(std::uint64_t value) {
-    std::size_t size = 1;
-    for (; value >= 0x80; value >>= 7) ++size;
-    return size;
-}
-
 std::uint64_t tag(std::uint32_t field, std::uint64_t type) { return (std::uint64_t{field} << 3) | type; }
 
 }  // namespace
 
-void FieldWriter::varint(std::uint64_t value) {
-    for (; value >= 0x80; value >>= 7) out_.push_back(static_cast<std::byte>(value | 0x80));
-    out_.push_back(static_cast<std::byte>(value));
-}
+void FieldWriter::varint(std::uint64_t value) { append_varint(out_, value); }
 
 void FieldWriter::number(std::uint32_t field, std::int64_t value) {
     varint(tag(field, kVarintType));
@@ -43,13 +36,7 @@ std::size_t begin_bytes_size(std::uint32_t field, std::size_t size) {
 
 std::uint64_t FieldReader::take_varint(ByteView& bytes, bool& failed) {
     std::uint64_t value = 0;
-    for (unsigned shift = 0; shift < 64; shift += 7) {
-        if (bytes.empty()) break;
-        const auto byte = static_cast<std::uint64_t>(bytes.front());
-        bytes = bytes.subspan(1);
-        value |= (byte & 0x7F) << shift;
-        if (byte < 0x80) return value;
-    }
+    if (millrace::take_varint<ExcessBits::kDrop>(bytes, value)) return value;
     failed = true;
     return 0;
 }
