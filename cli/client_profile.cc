@@ -9,6 +9,7 @@
 #include "cli/input/secret_file.h"
 #include "cli/settings_options.h"
 #include "client/access/loopback.h"
+#include "common/base/text_file.h"
 #include "common/config/nearest.h"
 #include "server/os/files.h"
 
@@ -39,7 +40,7 @@ std::string default_profile(const config::Sources& sources) {
 }
 
 Result<ProfileEntries> read_profile(const std::string& path, const std::string& home) {
-    MR_TRY(const std::string text, read_small_file(path));
+    MR_TRY(const std::string text, load_text_file(path));
     std::vector<std::string> known = ClientSettings{}.names();
     std::erase_if(known, [](const std::string& name) { return name == "config" || name == "profile"; });
     auto parsed = config::parse_config_file(path, text);
@@ -47,7 +48,7 @@ Result<ProfileEntries> read_profile(const std::string& path, const std::string& 
     const bool names_a_setting =
         std::ranges::any_of(known, [&](const auto& name) { return text.find(name) != text.npos; });
     if (!names_a_setting && !(parsed && parsed->empty())) {
-        return Error{ErrorCode::kInvalidArgument, "'" + path + "' has no line such as 'user = NAME' in UTF-8"};
+        return Error{ErrorCode::kInvalidArgument, "'" + path + "' has no line such as 'user = NAME'"};
     }
     MR_TRY(ProfileEntries entries, std::move(parsed));
     MR_TRY_VOID(check_private(path, profile_value(entries, "password") != nullptr));
@@ -158,7 +159,7 @@ Result<void> load_client_settings(CommandLine& line) {
     config::Sources sources = sources_for(line, line.client, false);
     // The config file may be a pipe.
     sources.read_file = [text = std::optional<Result<std::string>>{}](const std::string& path) mutable {
-        if (!text) text = read_small_file(path);
+        if (!text) text = load_text_file(path);
         return *text;
     };
     ClientSettings given;

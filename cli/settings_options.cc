@@ -9,6 +9,7 @@
 
 #include "cli/client_settings.h"
 #include "cli/render/text_table.h"
+#include "common/base/text_file.h"
 #include "server/frontend/json_text.h"
 #include "server/node/process/node_settings.h"
 #include "server/os/files.h"
@@ -49,7 +50,7 @@ config::Sources sources_for(const CommandLine& line, const config::SettingsSet& 
     }
     sources.environment = environment_variables();
     std::erase_if(sources.environment, [](const auto& entry) { return is_service_link(entry.first, entry.second); });
-    sources.read_file = read_small_file;
+    sources.read_file = [](const std::string& path) { return load_text_file(path); };
     sources.exists = path_exists;
     const ClientSettings client;
     const server::ServerSettings server;

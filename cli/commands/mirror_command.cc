@@ -15,6 +15,7 @@
 #include "cli/mirror/streams.h"
 #include "cli/settings_options.h"
 #include "client/access/connector.h"
+#include "common/base/text_file.h"
 #include "common/config/config_file.h"
 #include "common/http/http_server.h"
 #include "common/runtime/asio/asio_runtime.h"
@@ -67,7 +68,7 @@ public:
 
 bool holds_password(const std::string& profile) {
     if (!can_read_again(profile)) return false;
-    const Result<std::string> text = read_small_file(profile);
+    const Result<std::string> text = load_text_file(profile);
     const auto entries = config::parse_config_file(profile, text ? *text : "");
     return entries && std::ranges::count(*entries, "password", &config::FileEntry::name) > 0;
 }

@@ -8,6 +8,7 @@
 #include "cli/mirror/kafka/kcat_file.h"
 #include "cli/mirror/kafka/topic_source.h"
 #include "cli/mirror/registry/registry_source.h"
+#include "common/base/text_file.h"
 #include "server/os/files.h"
 
 namespace millrace::cli {
@@ -24,7 +25,7 @@ Result<NameFilter> name_filter(const std::vector<std::string>& expressions) {
 }
 
 Result<std::vector<std::pair<std::string, std::string>>> read_kafka_config(const std::string& path) {
-    MR_TRY(const std::string text, read_small_file(path));
+    MR_TRY(const std::string text, load_text_file(path));
     auto settings = mirror::parse_kafka_settings(text);
     if (!settings) return std::move(settings).error().while_doing(path);
     const auto is_secret = [](const auto& one) {

@@ -10,6 +10,7 @@
 #include "cli/commands.h"
 #include "cli/registry_call.h"
 #include "cli/render/text_table.h"
+#include "common/base/text_file.h"
 #include "common/schema/registry_terms.h"
 #include "common/schema/schema_files.h"
 #include "server/os/files.h"
@@ -34,7 +35,7 @@ struct SchemaArguments {
 
 // Sends the request with the file's schema, and prints the registry's remarks.
 Result<SchemaReply> send_schema_file(const CommandLine& line, const SchemaArguments& arguments, SchemaRequest request) {
-    MR_TRY(const std::string text, read_small_file(arguments.file == "-" ? "/dev/stdin" : arguments.file));
+    MR_TRY(const std::string text, load_text_file(arguments.file == "-" ? "/dev/stdin" : arguments.file));
     const std::optional<schema::Format> named = schema::parse_format(arguments.type);
     MR_TRY(const schema::Format format, named ? *named : schema::guess_format(arguments.file, text));
     request.mutable_schema()->set_format(static_cast<std::uint32_t>(format));

@@ -10,6 +10,7 @@
 
 #include "cli/settings_options.h"
 #include "common/auth/users.h"
+#include "common/base/text_file.h"
 #include "server/os/clocks.h"
 #include "server/os/files.h"
 #include "server/os/secret_files.h"
@@ -86,8 +87,8 @@ Result<tls::CertificateRequest> certificate_request(const IssueRequest& request)
 // Returns what the output directory gets, with the certificate last.
 Result<std::vector<IssuedFile>> issue_files(const IssueRequest& request, const std::string& directory,
                                             const tls::CertificateRequest& wanted) {
-    MR_TRY(const std::string authority, read_small_file(path_in(directory, server::secrets::kCa)));
-    Result<std::string> key = read_small_file(path_in(directory, server::secrets::kCaKey));
+    MR_TRY(const std::string authority, load_text_file(path_in(directory, server::secrets::kCa)));
+    Result<std::string> key = load_text_file(path_in(directory, server::secrets::kCaKey));
     if (!key) return std::move(key).error().while_doing("only the directory with ca.key can issue certificates");
     MR_TRY(const tls::KeyPair issued, tls::issue({authority, *key}, wanted, secrets_now()));
     std::vector<IssuedFile> files{{server::secrets::kCa, authority, Readers::kEverybody}};

@@ -13,6 +13,7 @@
 #include "cli/render/saved_file.h"
 #include "cli/terminal.h"
 #include "common/auth/text.h"
+#include "common/base/text_file.h"
 #include "server/os/clocks.h"
 #include "server/os/files.h"
 
@@ -64,16 +65,10 @@ Result<UsersFile> read_users_file(const std::string& path, bool may_be_absent) {
     struct stat about{};
     if (::stat(path.c_str(), &about) == 0 && !S_ISREG(about.st_mode))
         return auth::malformed("the users file '" + path + "' is not a regular file");
-    auto opened = open_for_reading(path);
-    if (!opened && may_be_absent && opened.error().is(ErrorCode::kNotFound)) return UsersFile{};
-    if (!opened) return std::move(opened).error();
+    Result<std::string> text = load_text_file(path, auth::kMaxUsersFileBytes);
+    if (!text && may_be_absent && text.error().is(ErrorCode::kNotFound)) return UsersFile{};
     UsersFile file;
-    std::string chunk(1 << 16, '\0');
-    while (file.text.size() <= auth::kMaxUsersFileBytes) {
-        MR_TRY(const std::size_t count, read_some(opened->number(), chunk.data(), chunk.size()));
-        if (count == 0) break;
-        file.text.append(chunk, 0, count);
-    }
+    MR_TRY(file.text, std::move(text));
     auto users = auth::Users::parse(file.text);
     if (!users) return std::move(users).error().while_doing("users file '" + path + "'");
     file.users = std::move(*users);

@@ -6,6 +6,7 @@
 
 #include "cli/settings_options.h"
 #include "common/base/lines.h"
+#include "common/base/text_file.h"
 #include "server/os/files.h"
 
 namespace millrace::cli {
@@ -90,7 +91,7 @@ Result<std::vector<KeyRange>> parse_key_ranges(std::string_view text) {
 Result<Position> parse_position(const std::string& text, const std::optional<StreamName>& stream) {
     std::string spelled = text;
     if (text.starts_with('@')) {
-        MR_TRY(spelled, read_small_file(with_home(text.substr(1))));
+        MR_TRY(spelled, load_text_file(with_home(text.substr(1))));
         spelled = std::string{first_line(spelled)};
     }
     auto position = Position::parse(spelled);

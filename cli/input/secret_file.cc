@@ -7,10 +7,12 @@
 #include <termios.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 
 #include "cli/terminal.h"
 #include "common/base/lines.h"
+#include "common/base/text_file.h"
 #include "server/os/files.h"
 #include "server/os/output.h"
 
@@ -22,6 +24,10 @@ constexpr char kControlC = '\x03';
 
 bool names_standard_input(const std::string& path) { return path == "/dev/stdin" || path == "/dev/fd/0"; }
 
+Error secret_line_too_long(const std::string& path) {
+    return Error{ErrorCode::kTooLarge, "the first line of '" + path + "' is longer than 4 KiB"};
+}
+
 // The line ends at a newline, at `other_end`, which it then includes, or at the end of the input.
 Result<std::string> read_line_bytewise(int descriptor, const std::string& path, char other_end = '\n') {
     std::string line;
@@ -32,11 +38,28 @@ Result<std::string> read_line_bytewise(int descriptor, const std::string& path, 
         if (got < 0) return system_error("cannot read '" + path + "'", errno);
         if (got == 0 || next == '\n') break;
         line += next;
-        if (line.size() > kSecretLineBytesMax) {
-            return Error{ErrorCode::kTooLarge, "the first line of '" + path + "' is longer than 4 KiB"};
-        }
+        if (line.size() > kSecretLineBytesMax) return secret_line_too_long(path);
     }
     return line;
+}
+
+Result<std::string> first_line_of_file(const std::string& path) {
+    MR_TRY(std::string line, load_text_file(path));
+    line.resize(std::min(line.find('\n'), line.size()));
+    if (line.size() > kSecretLineBytesMax) return secret_line_too_long(path);
+    return line;
+}
+
+Result<std::string> first_line_of_pipe(const std::string& path) {
+    // Opening /dev/stdin again would leave the offset of a redirected file at the secret.
+    Descriptor file{kStandardInput, false};
+    if (!names_standard_input(path)) {
+        MR_TRY(file, open_for_reading(path));
+    }
+    MR_TRY(const std::string line, read_line_bytewise(file.number(), path));
+    // The lines after this one may be events, which nothing converts.
+    if (is_utf16(line)) return Error{ErrorCode::kInvalidArgument, "'" + path + "' is UTF-16; send it as UTF-8"};
+    return std::string{without_byte_order_mark(line)};
 }
 
 std::string as_shell_word(const std::string& path) {
@@ -69,16 +92,7 @@ bool can_read_again(const std::string& path) {
 
 Result<std::string> read_secret_line(const std::string& path) {
     MR_TRY_VOID(check_private(path, true));
-    // Opening /dev/stdin again would leave the offset of a redirected file at the secret.
-    Descriptor file{kStandardInput, false};
-    if (!names_standard_input(path)) {
-        MR_TRY(file, open_for_reading(path));
-    }
-    MR_TRY(std::string line, read_line_bytewise(file.number(), path));
-    if (is_utf16(line)) {
-        return Error{ErrorCode::kInvalidArgument, "'" + path + "' is UTF-16; save it as UTF-8"};
-    }
-    line = std::string{without_byte_order_mark(line)};
+    MR_TRY(std::string line, can_read_again(path) ? first_line_of_file(path) : first_line_of_pipe(path));
     if (line.ends_with('\r')) line.pop_back();
     if (line.empty()) return Error{ErrorCode::kInvalidArgument, "the first line of '" + path + "' is empty"};
     return line;

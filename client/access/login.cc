@@ -9,6 +9,7 @@
 #include "common/base/base64.h"
 #include "common/base/lines.h"
 #include "common/runtime/permits.h"
+#include "common/runtime/text_file.h"
 
 namespace millrace::client {
 
@@ -19,7 +20,6 @@ constexpr std::size_t kBearerBytesMax = 16 * 1024;
 
 // Accepts a token as people save it. Errors never quote it.
 Result<std::string> bearer_header(std::string_view text) {
-    if (is_utf16(text)) return Error{ErrorCode::kUnauthenticated, "the token is UTF-16; save it as UTF-8"};
     text = trimmed(without_byte_order_mark(text));
     if (text.starts_with("Bearer ")) text.remove_prefix(7);
     if (text.empty()) return Error{ErrorCode::kUnauthenticated, "the token is empty"};
@@ -53,7 +53,7 @@ public:
         if (credentials_.token) {
             text = co_await ask_callback();
         } else {
-            text = co_await read_file();
+            text = co_await load_text_file(runtime_.disk, credentials_.token_file);
         }
         if (text) text = bearer_header(*text);
         // A file may be missing or empty for a moment while its token is replaced, so the last token stays in use.
@@ -76,15 +76,6 @@ private:
                 return Error{ErrorCode::kUnauthenticated, thrown.what()};
             }
         });
-    }
-
-    Task<Result<std::string>> read_file() {
-        MR_CO_TRY(const auto file, co_await runtime_.disk.open(credentials_.token_file, {}));
-        std::string text(2 * kBearerBytesMax, '\0');
-        MR_CO_TRY(const std::size_t size, co_await file->read_at(0, std::as_writable_bytes(std::span{text})));
-        if (size == text.size()) co_return Error{ErrorCode::kTooLarge, "the token is longer than 16 KiB"};
-        text.resize(size);
-        co_return text;
     }
 
     Runtime runtime_;

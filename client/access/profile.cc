@@ -3,10 +3,10 @@
 
 #include <cstdlib>
 #include <filesystem>
-#include <fstream>
 #include <map>
 
 #include "common/base/lines.h"
+#include "common/base/text_file.h"
 #include "common/config/as_meant.h"
 #include "common/config/config_file.h"
 #include "common/config/units.h"
@@ -15,16 +15,6 @@ namespace millrace {
 namespace {
 
 constexpr std::size_t kProfileBytesMax = 64 * 1024;
-
-Result<std::string> read_profile_file(const std::string& path) {
-    std::ifstream file{path, std::ios::binary};
-    std::string text(kProfileBytesMax + 1, '\0');
-    file.read(text.data(), static_cast<std::streamsize>(text.size()));
-    if (file.good()) return Error{ErrorCode::kInvalidArgument, "'" + path + "' is larger than 64 KiB"};
-    if (!file.eof()) return Error{ErrorCode::kNotFound, "cannot read '" + path + "'"};
-    text.resize(static_cast<std::size_t>(file.gcount()));
-    return text;
-}
 
 Result<void> apply_profile_entry(const config::FileEntry& entry, const std::filesystem::path& directory,
                                  ClientOptions& options) {
@@ -51,7 +41,8 @@ Result<void> apply_profile_entry(const config::FileEntry& entry, const std::file
         MR_TRY(*paths.at(name), path());
     } else if (name == "password-file") {
         MR_TRY(const std::string file, path());
-        MR_TRY(const std::string text, read_profile_file(file));
+        // A server hashes the bytes of its admin-password file, whatever they begin with.
+        MR_TRY(const std::string text, read_whole_file(file, kProfileBytesMax));
         credentials.password = first_line(text);
     } else if (name == "timeout" || name == "retry-timeout") {
         MR_TRY(const config::Duration time, config::parse_duration(value, config::TimeUnit::kSeconds));
@@ -72,7 +63,7 @@ Result<void> apply_profile_entry(const config::FileEntry& entry, const std::file
 }  // namespace
 
 Result<ClientOptions> load_profile(const std::string& path) {
-    MR_TRY(const std::string text, read_profile_file(path));
+    MR_TRY(const std::string text, load_text_file(path, kProfileBytesMax));
     // The parser's errors would quote a part of a file that holds only a password.
     if (text.find('=') == std::string::npos) {
         return Error{ErrorCode::kInvalidArgument, "'" + path + "' has no line such as 'user = NAME'"};

@@ -47,11 +47,11 @@ TEST_F(Profile, ReadsASwitchAsTheCommandLineDoes) {
 
 TEST_F(Profile, ErrorsNameTheCauseAndQuoteNoSecret) {
     const std::pair<std::string, const char*> wrong[] = {
-        {(directory / "none").string(), "cannot read"},
-        {directory.string(), "cannot read"},
+        {(directory / "none").string(), "cannot open"},
+        {directory.string(), "is a directory"},
         {write("a", "hunter2\n"), "has no line such as"},
         {write("b", "user = ann\nhunter2 = x\n"), "b:2: a profile has no such setting"},
-        {write("c", "password-file = none\n"), "c:1: cannot read"},
+        {write("c", "password-file = none\n"), "c:1: cannot open"},
         {write("d", std::string(70'000, '=')), "larger than"},
         {write("e", "allow-plaintext-credentials = hunter2\n"),
          "e:1: allow-plaintext-credentials should be true or false"},

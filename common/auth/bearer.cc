@@ -373,7 +373,6 @@ std::string claimed_issuer(std::string_view token) {
 
 Result<BearerKeys> BearerKeys::parse(std::string_view text) {
     if (text.size() > kMaxKeyFileBytes) return malformed("the file is larger than 1 MiB");
-    if (is_utf16(text)) return malformed("the file is UTF-16; save it as UTF-8");
     const ErrorQueueCleaner cleaner;
     text = trimmed(without_byte_order_mark(text));
     BearerKeys parsed;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/auth/file_watcher.h"
 
-#include "common/base/bytes.h"
+#include "common/runtime/text_file.h"
 #include "common/telemetry/log.h"
 
 namespace millrace::auth {
@@ -35,15 +35,7 @@ Task<void> FileWatcher::close() {
     co_await gate_.close();
 }
 
-Task<Result<std::string>> FileWatcher::read() {
-    MR_CO_TRY(const std::unique_ptr<File> file, co_await runtime_.remote_disk.open(path_, OpenOptions{}));
-    MR_CO_TRY(const std::uint64_t size, co_await file->size());
-    if (size > max_bytes_)
-        co_return Error{ErrorCode::kTooLarge, "the file has more than " + std::to_string(max_bytes_) + " bytes"};
-    ByteBuffer contents(size);
-    MR_CO_TRY(const std::size_t length, co_await file->read_at(0, contents.mutable_view()));
-    co_return std::string{as_text(contents.view().first(length))};
-}
+Task<Result<std::string>> FileWatcher::read() { return load_text_file(runtime_.remote_disk, path_, max_bytes_); }
 
 // Returns false once close() has begun.
 Task<bool> FileWatcher::pause(std::chrono::milliseconds duration) {

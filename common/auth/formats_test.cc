@@ -9,6 +9,7 @@
 #include "common/auth/roles.h"
 #include "common/auth/users.h"
 #include "common/base/base64.h"
+#include "common/base/lines.h"
 
 namespace millrace::auth {
 namespace {
@@ -292,7 +293,7 @@ TEST(UsersFile, EditsKeepOtherLinesAndRemoveRepeatedOnes) {
               "\xEF\xBB\xBF"
               "a::\r\n# a: note\r\nab::prn::/,READ;\r\na::prn::*,READ");
     EXPECT_EQ(with_user(text, User{"c", {}, {}}), text + "\r\nc::\r\n");
-    EXPECT_TRUE(Users::parse(with_user("", User{"\xFF\xFE", {}, {}})).ok()) << "the file must not look like UTF-16";
+    EXPECT_FALSE(is_utf16(with_user("", User{"\xFF\xFE", {}, {}}))) << "the file must not look like UTF-16";
 }
 
 TEST(Networks, AreAddressesOrSlash64) {

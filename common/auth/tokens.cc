@@ -104,7 +104,6 @@ std::shared_ptr<const TokenAuthority::Keys> TokenAuthority::keys() const {
 }
 
 Result<void> TokenAuthority::load_keys(std::string_view text) {
-    if (is_utf16(text)) return malformed("the file is UTF-16; save it as UTF-8");
     Keys loaded;
     for (ContentLines lines{text}; lines.next();) {
         const std::string_view key = lines.content();

@@ -169,7 +169,6 @@ std::string spelled_login_name(std::string_view name) {
 
 Result<Users> Users::parse(std::string_view text) {
     if (text.size() > kMaxUsersFileBytes) return Error{ErrorCode::kTooLarge, "the file is larger than 16 MiB"};
-    if (is_utf16(text)) return malformed("the file is in UTF-16; save it as UTF-8");
     Users parsed;
     for (ContentLines lines{text}; lines.next();) {
         auto user = parse_user(lines, parsed.warnings_);

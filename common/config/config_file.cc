@@ -95,9 +95,6 @@ Result<std::optional<FileEntry>> parse_line(std::string_view text) {
 Result<std::vector<FileEntry>> parse_config_file(const std::string& path, std::string_view contents) {
     std::vector<FileEntry> entries;
     std::map<std::string, std::size_t, std::less<>> lines;
-    if (is_utf16(without_byte_order_mark(contents))) {
-        return Error{ErrorCode::kInvalidArgument, path + ":1: the file is UTF-16; save it as UTF-8"};
-    }
     for (ContentLines line{contents}; line.next();) {
         const std::size_t number = line.number();
         const std::string where = path + ":" + std::to_string(number);

@@ -42,9 +42,6 @@ TEST(ConfigFile, IsReadWhateverEditorSavedIt) {
         EXPECT_EQ(std::tuple((*entries)[0].name, (*entries)[0].value, (*entries)[0].line), std::tuple("a", "1", 3u));
         EXPECT_EQ((*entries)[1].line, 4u);
     }
-    for (const char* mark : {"\xff\xfe", "\xfe\xff"}) {
-        EXPECT_EQ(parse_error_of(std::string{mark} + "a"), "f.conf:1: the file is UTF-16; save it as UTF-8");
-    }
 }
 
 TEST(ConfigFile, MayBeEmpty) {

@@ -69,7 +69,6 @@ ScopeLimits overridden(ScopeLimits limits, const Given& given) {
 }  // namespace
 
 Result<LimitsFile> parse_limits_file(std::string_view text) {
-    if (is_utf16(text)) return bad_line("line 1: the file is UTF-16; save it as UTF-8");
     // Text that is pasted from a web page often has no-break spaces.
     std::string plain{text};
     for (std::size_t at = 0; (at = plain.find("\xc2\xa0", at)) != std::string::npos;) plain.replace(at, 2, "  ");

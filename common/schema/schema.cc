@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/schema/schema.h"
 
-#include "common/base/lines.h"
+#include "common/base/text.h"
 #include "common/schema/formats.h"
 
 namespace millrace::schema {
@@ -35,7 +35,6 @@ Result<std::shared_ptr<const Schema>> Schema::parse(const Source& source) {
         return Error{ErrorCode::kTooLarge, "the schema refers to over " + counted(kImportsMax, "schema") + " or " +
                                                with_commas(kImportedBytesMax) + " bytes"};
     }
-    if (is_utf16(source.text)) return invalid("the schema is in UTF-16; save it as UTF-8");
     if (trimmed(source.text).empty()) return invalid("the schema is empty");
     if (source.format == Format::kAvro) return parse_avro(source);
     return source.format == Format::kProtobuf ? parse_protobuf(source) : parse_json_schema(source);

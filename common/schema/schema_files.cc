@@ -85,7 +85,7 @@ bool is_json_schema_keyword(const Json& member) {
 std::string fitted(std::string_view text) {
     // A descriptor in Base64 has no layout, but it can have "//".
     const bool is_one_word = trimmed(text).find_first_of(kWhiteSpace) == text.npos;
-    if (text.size() <= kThirdLevelSchemaBytesMax || is_utf16(text)) return std::string{text};
+    if (text.size() <= kThirdLevelSchemaBytesMax) return std::string{text};
     return is_one_word ? std::string{trimmed(text)} : without_layout(text);
 }
 
@@ -109,7 +109,6 @@ Result<Format> guess_format(std::string_view file, std::string_view text) {
 
 std::string advice_on(std::string_view file, std::string_view text) {
     if (text.starts_with("Obj\x01")) return "This is a file of Avro data; 'avro-tools getschema' prints its schema";
-    if (is_utf16(text)) return "";
     if (std::string scratch; text.starts_with('\n') && !append_string(scratch, text)) {
         return "If this is a set of descriptors, register its .proto files instead";
     }

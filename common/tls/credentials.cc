@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "common/runtime/text_file.h"
 #include "common/telemetry/log.h"
 #include "common/tls/context.h"
 
@@ -16,16 +17,6 @@ constexpr std::uint64_t kPemBytesMax = 4 * 1024 * 1024;
 constexpr std::chrono::seconds kReloadPeriod{1};
 constexpr std::chrono::milliseconds kExpiryWarning = std::chrono::days{14};
 
-Task<Result<std::string>> read_pem(Disk& disk, std::string path) {
-    MR_CO_TRY(const std::unique_ptr<File> file, co_await disk.open(std::move(path), {}));
-    MR_CO_TRY(const std::uint64_t size, co_await file->size());
-    if (size > kPemBytesMax) co_return Error{ErrorCode::kTooLarge, "it is larger than 4 MiB"};
-    std::string text(size, '\0');
-    MR_CO_TRY(const std::size_t count, co_await file->read_at(0, std::as_writable_bytes(std::span{text})));
-    text.resize(count);
-    co_return text;
-}
-
 Task<Result<Pems>> read_pems(Disk& disk, Files files) {
     Pems pems;
     const std::tuple<const char*, const std::string&, std::string&> parts[] = {
@@ -34,7 +25,7 @@ Task<Result<Pems>> read_pems(Disk& disk, Files files) {
         {"CA", files.authorities, pems.authorities}};
     for (const auto& [thing, path, text] : parts) {
         if (path.empty()) continue;
-        Result<std::string> read = co_await read_pem(disk, path);
+        Result<std::string> read = co_await load_text_file(disk, path, kPemBytesMax);
         if (!read) {
             const std::string what = source_name(thing, path);
             if (read.error().is(ErrorCode::kNotFound)) co_return Error{ErrorCode::kNotFound, what + " does not exist"};

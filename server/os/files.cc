@@ -13,6 +13,7 @@
 #include <functional>
 #include <utility>
 
+#include "common/base/text_file.h"
 #include "server/os/signals.h"
 
 namespace millrace {
@@ -108,21 +109,6 @@ std::string absolute_path(const std::string& path) {
     return std::filesystem::absolute(path, ignored).string();
 }
 
-Result<std::string> read_small_file(const std::string& path) {
-    constexpr std::size_t kSmallFileBytesMax = 1024 * 1024;
-    MR_TRY(const Descriptor file, open_for_reading(path));
-    std::string contents(kSmallFileBytesMax + 1, '\0');
-    std::size_t have = 0;
-    while (have < contents.size()) {
-        const ssize_t got = ::read(file.number(), contents.data() + have, contents.size() - have);
-        if (got < 0 && errno == EINTR) continue;
-        if (got < 0) return system_error("cannot read '" + path + "'", errno);
-        if (got == 0) break;
-        have += static_cast<std::size_t>(got);
-    }
-    if (have > kSmallFileBytesMax) return Error{ErrorCode::kTooLarge, "'" + path + "' is larger than 1 MiB"};
-    contents.resize(have);
-    return contents;
-}
+Result<std::string> read_small_file(const std::string& path) { return read_whole_file(path, kTextFileBytesMax); }
 
 }  // namespace millrace

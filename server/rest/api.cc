@@ -6,7 +6,9 @@
 #include <set>
 #include <utility>
 
+#include "common/base/lines.h"
 #include "common/base/text.h"
+#include "common/base/text_file.h"
 #include "common/model/topic.h"
 #include "common/runtime/with_network.h"
 #include "common/telemetry/audit.h"
@@ -396,6 +398,9 @@ private:
         call.sampler = options_.sampler;
         call.peer = job.credentials.peer;
         if (job.body) {
+            // A byte order mark overrides the charset in the header.
+            if (is_utf16(*job.body)) job.content_type.clear();
+            MR_CO_TRY(*job.body, decode_text(*job.body));
             const Result<void> fits = check_reading(job.content_type, *job.body, Reading::kJson);
             if (!fits) co_return error_reply(415, fits.error().detail());
             MR_CO_TRY(call.body, parse_body(*job.body));

@@ -8,6 +8,7 @@
 #include <initializer_list>
 
 #include "common/base/base64.h"
+#include "common/base/lines.h"
 #include "common/base/text.h"
 #include "server/rest/call.h"
 
@@ -19,6 +20,8 @@ using events::Coding;
 // Each coding and each digest costs a pass over the body.
 constexpr std::size_t kCodingsMax = 2;
 constexpr std::size_t kDigestsMax = 4;
+// The little-endian mark begins like that of UTF-16.
+constexpr std::string_view kBigEndianUtf32Mark{"\0\0\xfe\xff", 4};
 
 Error unsupported_form(std::string why) { return {ErrorCode::kUnsupported, std::move(why)}; }
 
@@ -134,9 +137,8 @@ Result<void> check_reading(const std::string& content_type, std::string_view bod
     }
     const std::string charset = charset_of(type);
     const bool is_wide = charset.starts_with("utf-16") || charset.starts_with("utf-32") ||
-                         is_among(charset, {"unicode", "utf16", "ucs-2"}) ||
-                         body.starts_with(std::string_view{"\0\0\xfe\xff", 4}) || body.starts_with("\xff\xfe") ||
-                         body.starts_with("\xfe\xff");
+                         is_among(charset, {"unicode", "utf16", "ucs-2"}) || is_utf16(body) ||
+                         body.starts_with(kBigEndianUtf32Mark);
     // Lines keep their bytes, and ASCII means the same in the other charsets.
     const bool is_foreign = reading == Reading::kJson && !is_among(charset, {"", "utf-8", "utf8"}) &&
                             std::ranges::any_of(body, [](char byte) { return static_cast<unsigned char>(byte) > 127; });

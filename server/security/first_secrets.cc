@@ -5,6 +5,7 @@
 
 #include "common/auth/tokens.h"
 #include "common/auth/users.h"
+#include "common/base/text_file.h"
 #include "common/tls/certificates.h"
 #include "server/os/files.h"
 #include "server/os/secret_files.h"
@@ -81,8 +82,8 @@ private:
     // Empty for a certificate from a public authority, which a client accepts only without a CA file.
     std::string given_authority(WallTime now) const {
         if (wanted_.given_certificate.empty() || wanted_.given_authorities.empty()) return {};
-        const Result<std::string> certificate = read_small_file(wanted_.given_certificate);
-        const Result<std::string> authorities = read_small_file(wanted_.given_authorities);
+        const Result<std::string> certificate = load_text_file(wanted_.given_certificate);
+        const Result<std::string> authorities = load_text_file(wanted_.given_authorities);
         if (!certificate || !authorities || !tls::verify(*certificate, *authorities, now)) return {};
         return absolute_path(wanted_.given_authorities);
     }

@@ -4,6 +4,7 @@
 #include <set>
 #include <utility>
 
+#include "common/base/text_file.h"
 #include "server/os/files.h"
 #include "server/os/secret_files.h"
 #include "server/security/key_download.h"
@@ -13,7 +14,7 @@ namespace {
 
 struct ProviderFile : config::SettingsSet {
     Result<void> read(const std::string& path) {
-        MR_TRY(const std::string text, read_small_file(path));
+        MR_TRY(const std::string text, load_text_file(path));
         config::Sources sources{.profile_path = path};
         MR_TRY(sources.profile, config::parse_config_file(path, text));
         for (const config::FileEntry& entry : sources.profile) {

@@ -4,27 +4,21 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/base/lines.h"
 #include "common/base/text.h"
+#include "common/runtime/text_file.h"
 #include "common/telemetry/log.h"
 #include "server/security/first_secrets.h"
 
 namespace millrace::server {
 namespace {
 
-constexpr std::uint64_t kPemFileBytesMax = 1024 * 1024;
 // An authority that is about to expire shortens each new certificate. This keeps renewals rare even then.
 constexpr std::chrono::hours kRenewalPauseMin{1};
 
 Task<Result<std::string>> read_pem_file(Disk& disk, std::string path) {
-    MR_CO_TRY(const std::unique_ptr<File> file, co_await disk.open(path, {}));
-    MR_CO_TRY(const std::uint64_t size, co_await file->size());
-    if (size > kPemFileBytesMax) co_return Error{ErrorCode::kTooLarge, "'" + path + "' is larger than 1 MiB"};
-    ByteBuffer bytes;
-    bytes.resize(size);
-    MR_CO_TRY(const std::size_t count, co_await file->read_at(0, bytes.mutable_view()));
-    if (count == 0) co_return Error{ErrorCode::kInvalidArgument, "'" + path + "' is empty"};
-    co_return std::string{as_text(bytes.view().first(count))};
+    MR_CO_TRY(std::string text, co_await load_text_file(disk, path));
+    if (text.empty()) co_return Error{ErrorCode::kInvalidArgument, "'" + path + "' is empty"};
+    co_return text;
 }
 
 // Keeps only the certificates, because the same file may hold the key.
@@ -70,8 +64,7 @@ Task<Result<tls::Pems>> ServerCertificate::read_files() {
     MR_CO_TRY(files.certificate, co_await read_pem_file(runtime_.remote_disk, source_.certificate));
     MR_CO_TRY(files.key, co_await read_pem_file(runtime_.remote_disk, source_.key));
     for (const std::string& path : source_.authorities) {
-        MR_CO_TRY(std::string text, co_await read_pem_file(runtime_.remote_disk, path));
-        text = std::string{without_byte_order_mark(text)};
+        MR_CO_TRY(const std::string text, co_await read_pem_file(runtime_.remote_disk, path));
         // Together with a good file, a bad one would go unnoticed.
         if (text.find("-----END CERTIFICATE-----") == std::string::npos) {
             co_return Error{ErrorCode::kInvalidArgument, "'" + path + "' holds no certificate in PEM format"};

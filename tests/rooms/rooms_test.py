@@ -161,7 +161,18 @@ CALLS = [
             "common/runtime/asio/",
             "cli/",
             "server/os/",
-            "segmentstore/storage/s3/aws_settings.cc",
+            "common/base/text_file.cc",
+        ),
+    ),
+    (
+        # These block, and read the machine's own files.
+        r"\bread_whole_file\(|\bload_text_file\((?![\w.]*[dD]isk)",
+        (
+            "common/base/",
+            "cli/",
+            "server/os/",
+            "server/security/",
+            "segmentstore/storage/s3/",
             "client/access/profile.cc",
         ),
     ),

@@ -3,14 +3,11 @@
 
 #include <algorithm>
 #include <cctype>
-#include <cerrno>
-#include <cstdio>
 #include <cstdlib>
-#include <memory>
-#include <system_error>
 
 #include "common/base/lines.h"
 #include "common/base/text.h"
+#include "common/base/text_file.h"
 
 namespace millrace::storage::s3 {
 
@@ -32,7 +29,7 @@ Result<Sections> read_aws_file(const Environment& environment, const std::string
         if (environment("HOME").empty()) return Sections{};
         path.replace(0, 1, environment("HOME"));
     }
-    const Result<std::string> text = read_text_file(path);
+    const Result<std::string> text = load_text_file(path);
     // A service often has a home directory that it cannot enter.
     if (!text &&
         (text.error().is(ErrorCode::kNotFound) || (named.empty() && text.error().is(ErrorCode::kPermissionDenied)))) {
@@ -56,27 +53,6 @@ bool has_only(std::string_view text, std::string_view more) {
 std::string process_variable(const std::string& name) {
     const char* const value = std::getenv(name.c_str());
     return value == nullptr ? "" : value;
-}
-
-Result<std::string> read_text_file(const std::string& path) {
-    constexpr std::size_t kFileBytesMax = 1024 * 1024;
-    const std::unique_ptr<std::FILE, int (*)(std::FILE*)> file{std::fopen(path.c_str(), "rbe"), std::fclose};
-    ByteBuffer bytes;
-    if (file) {
-        bytes.resize(kFileBytesMax + 1);
-        bytes.resize(std::fread(bytes.data(), 1, bytes.size(), file.get()));
-    }
-    if (!file || std::ferror(file.get()) != 0) {
-        const int cause = errno;
-        const ErrorCode code = cause == ENOENT || cause == ENOTDIR ? ErrorCode::kNotFound
-                               : cause == EACCES                   ? ErrorCode::kPermissionDenied
-                                                                   : ErrorCode::kInvalidArgument;
-        return Error{code, "cannot read " + path + ": " + std::generic_category().message(cause)};
-    }
-    if (bytes.size() > kFileBytesMax) return Error{ErrorCode::kInvalidArgument, path + " has more than 1 MiB"};
-    const std::string_view text = as_text(bytes.view());
-    // Keep leading lines, so that messages have the right line numbers.
-    return std::string{text.substr(0, text.find_last_not_of(kWhiteSpace) + 1)};
 }
 
 Result<Sections> parse_aws_file(std::string_view text) {

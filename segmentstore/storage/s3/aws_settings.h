@@ -18,9 +18,6 @@ namespace millrace::storage::s3 {
 using Environment = std::function<std::string(const std::string& name)>;
 std::string process_variable(const std::string& name);
 
-// Without white space at its end. kNotFound, kPermissionDenied, kInvalidArgument (not a small file).
-Result<std::string> read_text_file(const std::string& path);
-
 // The sections of an AWS file. An indented `name = value` below `s3 =` has the key "s3.name".
 // kInvalidArgument names the line but does not quote it, because it may hold a secret.
 Result<std::map<std::string, Fields>> parse_aws_file(std::string_view text);

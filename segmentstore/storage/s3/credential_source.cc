@@ -8,6 +8,8 @@
 
 #include <nlohmann/json.hpp>
 
+#include "common/base/text.h"
+#include "common/base/text_file.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/storage/s3/xml.h"
 
@@ -240,13 +242,13 @@ Result<CredentialSource::Found> CredentialSource::from_web_identity(const AwsSet
     if (role.empty())
         return no_credentials(depth == 0 ? "a web identity needs AWS_ROLE_ARN"
                                          : "a source profile with a web identity needs role_arn");
-    const auto token = read_text_file(value("AWS_WEB_IDENTITY_TOKEN_FILE", "web_identity_token_file"));
+    const auto token = load_text_file(value("AWS_WEB_IDENTITY_TOKEN_FILE", "web_identity_token_file"));
     if (!token) return no_credentials("the token of the web identity: " + token.error().detail());
     return ask_sts(settings,
                    {{"Action", "AssumeRoleWithWebIdentity"},
                     {"RoleArn", role},
                     {"RoleSessionName", value("AWS_ROLE_SESSION_NAME", "role_session_name")},
-                    {"WebIdentityToken", *token}},
+                    {"WebIdentityToken", std::string{trimmed(*token)}}},
                    nullptr);
 }
 
@@ -291,9 +293,9 @@ Result<CredentialSource::Found> CredentialSource::from_container(const AwsSettin
     }
     std::string token = settings.variable("AWS_CONTAINER_AUTHORIZATION_TOKEN");
     if (const std::string path = settings.variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"); !path.empty()) {
-        const Result<std::string> text = read_text_file(path);
+        const Result<std::string> text = load_text_file(path);
         if (!text) return no_credentials("the container's token: " + text.error().detail());
-        token = *text;
+        token = trimmed(*text);
     }
     if (!token.empty()) request.headers["authorization"] = token;
     return ask_for_json(std::move(request), "the container's agent at " + url->authority());

@@ -100,7 +100,7 @@ TEST_F(AwsFiles, ProfilesAreReadAsPeopleSaveThem) {
     EXPECT_THAT(url({{"AWS_PROFILE", "far"}}), HasSubstr("the profile 'far'"));
     write("credentials", "\n[near]\nhidden\n");
     EXPECT_THAT(url({}), AllOf(HasSubstr("credentials: line 3"), Not(HasSubstr("hidden"))));
-    EXPECT_THAT(url({{"AWS_CONFIG_FILE", home_}}), HasSubstr("Is a directory"));
+    EXPECT_THAT(url({{"AWS_CONFIG_FILE", home_}}), HasSubstr("is a directory"));
 }
 
 TEST(S3ServerRecord, HasTheDocumentedText) {

@@ -46,6 +46,16 @@ class FileTest(SystemTest):
         self.done(self.user("passwd", "ann", "--no-password"))
         self.assertFalse(self.listed()["ann"]["has_password"])
 
+    def test_reads_utf16_and_writes_utf8(self):
+        kept = "# Zoë's team\r\nzoë::prn::/scope:s,READ;\r\n"
+        self.file.write_bytes(kept.encode("utf-16"))
+        pathlib.Path(self.path("password")).write_bytes(" pĊss \r\nmore\r\n".encode("utf-16"))
+        os.chmod(self.path("password"), 0o600)
+        self.done(self.user("add", "ann", "--password-file", self.path("password")))
+        self.assertTrue(self.file.read_bytes().startswith(kept.encode()))
+        self.assert_password("ann", " pĊss ".encode())
+        self.assertCountEqual(self.listed(), ["zoë", "ann"])
+
     def test_a_revoke_names_what_the_user_can_still_do(self):
         self.done(self.user("add", "ann", "--no-password", "--consume", "s/y", "--write", "s/z"))
         for option, left in (("--read", "reader-group:*,READ stays"), ("--transactional-id", "keeps its ids")):

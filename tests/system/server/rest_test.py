@@ -458,6 +458,7 @@ class RefusalsTest(RestCase):
         # Other ways to send the same request.
         self.assertEqual(rest.send("HEAD", "/v1/scopes/%73hop/")[::2], (200, b""))
         rest("createScope", b'\xef\xbb\xbf{\r\n"scopeName": "saved"}\r\n'.ljust(262_144))
+        rest("createScope", '{"scopeName": "wide"}\r\n'.encode("utf-16"), 201)
         self.assertEqual(rest.send("POST", "/v1/scopes", iter([b'{"scopeName"', b':"chunks"}'])).status, 201)
         self.assertEqual(rest.send("POST", "/v1/scopes", iter([b" " * 1000] * 300)).status, 413)
         head = b"POST /v1/scopes HTTP/1.1\r\nContent-Type: application/json\r\n"
