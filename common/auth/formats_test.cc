@@ -257,11 +257,40 @@ TEST(UsersFile, AcceptsPravegasDefaultAdministrator) {
 
 TEST(UsersFile, AcceptsFilesAsPeopleSaveThem) {
     const auto users =
-        Users::parse("\xEF\xBB\xBF# staff\r\n\r\nAnn Lee:\r\n  bob:: *,READ_UPDATE; prn::/ , READ ;prn::/scope:x\r\n");
+        Users::parse("\xEF\xBB\xBF# staff\r\n\r\nAnn Lee:\r\n  bob:: *,READ_UPDATE; prn::/ , READ # note\r\n");
     ASSERT_TRUE(users);
     EXPECT_FALSE(users->find("Ann Lee")->password);
     EXPECT_EQ(users->find("bob")->rules, rules_of("prn::/,READ"));
-    EXPECT_THAT(users->warnings(), ::testing::ElementsAre(HasSubstr("line 4: rule 1"), HasSubstr("line 4: rule 3")));
+    EXPECT_THAT(users->warnings(), ::testing::ElementsAre(HasSubstr("line 4: rule 1")));
+}
+
+TEST(UsersFile, UnderstandsOrdinarySpellingsOfLogins) {
+    for (const std::string entry :
+         {"login = token+role", "LOGIN=Token, role", "login=\ttoken + role # CI", "login=role token;#"})
+        EXPECT_EQ(Users::parse("ann::" + entry + ";").value().find("ann")->to_line(), "ann::login=token+role;")
+            << entry;
+    EXPECT_TRUE(Users::parse("ann::login=;").value().find("ann")->usable_logins().empty());
+}
+
+TEST(UsersFile, RefusesWhatItDoesNotUnderstand) {
+    for (const std::string entries :
+         {"login: token", "login", "logins=token", "login=tokens", "login=token;login=certificate", "login=token;role",
+          "prn::/scope:x", "prn::/scope:x NONE", "PRN::/scope:x,NONE", "scope:x,READ", "x/y,NONE", "# a; prn::*,READ",
+          "prn::/,READ\nann::"}) {
+        const auto users = Users::parse("\nann::" + entries);
+        ASSERT_FALSE(users) << entries;
+        EXPECT_THAT(users.error().detail(), ::testing::ContainsRegex("^line [23]: "));
+    }
+}
+
+TEST(UsersFile, AMistypedDenialLocksOnlyTheUserWhoseGrantItWouldLimit) {
+    const std::string denial = "prn::/scope:s/topic:pay,NONE;";
+    const std::string grant = "prn::/scope:s/*,READ;";
+    const Users users = Users::parse("ann::" + denial + grant + "\nbob::" + grant + denial).value();
+    EXPECT_TRUE(users.find("ann")->usable_logins().empty());
+    EXPECT_EQ(users.find("ann")->to_line(), "ann::" + denial + grant);
+    EXPECT_TRUE(users.find("bob")->may_log_in_with(LoginMethod::kToken));
+    EXPECT_THAT(users.warnings(), ::testing::Contains(HasSubstr("line 1: rule 2 follows a denial")));
 }
 
 TEST(UsersFile, ErrorsNameTheLineAndShowNoHash) {
@@ -286,12 +315,12 @@ TEST(UsersFile, HoldsTenThousandUsers) {
 TEST(UsersFile, EditsKeepOtherLinesAndRemoveRepeatedOnes) {
     const std::string text =
         "\xEF\xBB\xBF"
-        "a::\r\n# a: note\r\nab::\r\na::prn::*,READ";
-    EXPECT_EQ(Users::parse(text)->find("a")->rules.size(), 1u);
+        "a::\r\n# a: note\r\nab::\r\na::";
+    EXPECT_EQ(Users::parse(text)->all().size(), 2u);
     EXPECT_EQ(without_user(text, "a"), "\xEF\xBB\xBF# a: note\r\nab::\r\n");
     EXPECT_EQ(with_user(text, User{"ab", {}, rules_of("prn::/,READ")}),
               "\xEF\xBB\xBF"
-              "a::\r\n# a: note\r\nab::prn::/,READ;\r\na::prn::*,READ");
+              "a::\r\n# a: note\r\nab::prn::/,READ;\r\na::");
     EXPECT_EQ(with_user(text, User{"c", {}, {}}), text + "\r\nc::\r\n");
     EXPECT_FALSE(is_utf16(with_user("", User{"\xFF\xFE", {}, {}}))) << "the file must not look like UTF-16";
 }

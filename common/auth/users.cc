@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <array>
+#include <utility>
 
 #include "common/auth/text.h"
 #include "common/base/lines.h"
@@ -12,14 +13,59 @@ namespace millrace::auth {
 namespace {
 
 constexpr std::size_t kMaxWarnings = 10;
-constexpr std::string_view kLoginEntry = "login=";
-constexpr std::string_view kOldPasswordEntry = "old-password=";
-constexpr std::string_view kScramEntry = "scram=";
+constexpr std::string_view kLoginEntry = "login";
+constexpr std::string_view kOldPasswordEntry = "old-password";
+constexpr std::string_view kScramEntry = "scram";
 constexpr std::array<std::string_view, 5> kLoginMethodNames{"password", "token", "certificate", "foreign-certificate",
                                                             "role"};
 
 void add_warning(std::vector<std::string>& warnings, std::string text) {
     if (warnings.size() < kMaxWarnings) warnings.push_back(std::move(text));
+}
+
+// No entry has a '#' at its start or after a blank.
+Result<std::string_view> without_comment(std::string_view entries) {
+    for (std::size_t at = 0; (at = entries.find('#', at)) != entries.npos; ++at) {
+        if (at > 0 && std::string_view{" \t;"}.find(entries[at - 1]) == entries.npos) continue;
+        if (trimmed(entries.substr(at), " \t;").find(';') == entries.npos) return entries.substr(0, at);
+        return malformed("it is unclear whether the comment ends at its ';'. Move the comment to a line of its own");
+    }
+    return entries;
+}
+
+// Pravega 0.13 skips the rules of its earlier versions, such as "shop/*,READ", so files in use still have them.
+bool is_obsolete_grant(std::string_view text) {
+    const std::string_view resource = trimmed(take_until(text, ','));
+    return resource.find_first_of(":= \t") == resource.npos &&
+           (trimmed(text) == "READ" || trimmed(text) == "READ_UPDATE");
+}
+
+// Reads an entry of the form NAME=VALUE. The errors quote nothing, because a damaged entry may hold a hash.
+Result<void> read_named_entry(std::string_view value, User& user) {
+    const bool has_value = value.find('=') != value.npos;
+    const std::string name = has_value ? lower_case(trimmed(take_until(value, '='))) : "";
+    value = trimmed(value);
+    if (name == kLoginEntry) {
+        if (user.logins) return malformed("a user may have one entry 'login='; join several methods with '+'");
+        user.logins.emplace();
+        for (const std::string_view word : split(value, "+, \t")) {
+            MR_TRY(const LoginMethod method, parse_login_method(lower_case(word)));
+            user.logins->insert(method);
+        }
+    } else if (name == kOldPasswordEntry) {
+        if (user.old_password) return malformed("a user may have one entry 'old-password='");
+        auto old = PasswordHash::parse(value);
+        if (!old) return malformed("the entry 'old-password=' is not a password hash");
+        user.old_password = std::move(*old);
+    } else if (name == kScramEntry) {
+        MR_TRY(ScramKeys keys, ScramKeys::parse(value));
+        if (user.scram.size() == 2 || (!user.scram.empty() && user.scram.front().salt != keys.salt))
+            return malformed("a user may have two entries 'scram=', with the same salt and rounds");
+        user.scram.push_back(std::move(keys));
+    } else {
+        return malformed("it is neither 'prn::RESOURCE,PERMISSION' nor one of 'login=', 'old-password=' and 'scram='");
+    }
+    return ok();
 }
 
 Result<User> parse_user(const ContentLines& line, std::vector<std::string>& warnings) {
@@ -33,45 +79,34 @@ Result<User> parse_user(const ContentLines& line, std::vector<std::string>& warn
         if (!password) return malformed(password.error().detail() + ". If the name has a ':', write it as %3A");
         user.password = std::move(*password);
     }
+    MR_TRY(rest, without_comment(rest));
+    bool has_void_denial = false;
     for (std::size_t number = 1; !rest.empty(); ++number) {
         const std::string_view text = trimmed(take_until(rest, ';'));
         if (text.empty()) continue;
-        if (text.starts_with(kLoginEntry)) {
-            user.logins.emplace();
-            for (const std::string_view name : split(text.substr(kLoginEntry.size()), "+")) {
-                if (const Result<LoginMethod> method = parse_login_method(trimmed(name)))
-                    user.logins->insert(*method);
-                else
-                    add_warning(warnings, line.place() + ": " + method.error().detail() + "; join several with '+'");
-            }
+        const auto warn = [&](const std::string& what) {
+            add_warning(warnings, line.place() + ": rule " + std::to_string(number) + what);
+        };
+        if (is_obsolete_grant(text) && !text.starts_with("prn")) {
+            warn(" has no effect, because it lacks the form 'prn::RESOURCE,PERMISSION'");
             continue;
         }
-        if (text.starts_with(kOldPasswordEntry)) {
-            auto old = PasswordHash::parse(text.substr(kOldPasswordEntry.size()));
-            if (!old) return malformed("the entry 'old-password=' is not a password hash");
-            user.old_password = std::move(*old);
-            continue;
-        }
-        if (text.starts_with(kScramEntry)) {
-            MR_TRY(ScramKeys keys, ScramKeys::parse(text.substr(kScramEntry.size())));
-            if (user.scram.size() == 2 || (!user.scram.empty() && user.scram.front().salt != keys.salt))
-                return malformed("a user may have two entries 'scram=', with the same salt and rounds");
-            user.scram.push_back(std::move(keys));
-            continue;
-        }
-        // Pravega 0.13 passes over these two kinds of entries, so files in use may have them.
-        if (!text.starts_with("prn") || text.find(',') == std::string_view::npos) {
-            if (warnings.size() < kMaxWarnings)
-                warnings.push_back(line.place() + ": rule " + std::to_string(number) +
-                                   " has no effect, because it lacks the form 'prn::RESOURCE,PERMISSION'");
+        if (!text.starts_with("prn")) {
+            if (auto read = read_named_entry(text, user); !read)
+                return std::move(read).error().while_doing("entry " + std::to_string(number));
             continue;
         }
         auto rule = Rule::parse(text);
         if (!rule) return std::move(rule).error().while_doing("rule " + std::to_string(number));
         if (user.rules.size() == kMaxRulesPerUser)
             return Error{ErrorCode::kTooLarge, "a user must not have more than 1,000 rules"};
-        if (const Result<void> matches = check_can_match(*rule); !matches)
-            add_warning(warnings, line.place() + ": rule " + std::to_string(number) + ": " + matches.error().detail());
+        if (has_void_denial && rule->permission != Permission::kNone && !std::exchange(user.is_locked, true))
+            warn(" follows a denial that can match nothing, so the user cannot log in until you correct that");
+        // Earlier versions of `millrace user` wrote such rules, so the file must load.
+        if (const Result<void> matches = check_can_match(*rule); !matches) {
+            warn(": " + matches.error().detail());
+            has_void_denial = has_void_denial || rule->permission == Permission::kNone;
+        }
         user.rules.push_back(std::move(*rule));
     }
     if (user.drop_stale_secrets())
@@ -129,6 +164,7 @@ bool User::drop_stale_secrets() {
 }
 
 bool User::may_log_in_with(LoginMethod method) const {
+    if (is_locked) return false;
     if (logins) return logins->contains(method);
     if (method == LoginMethod::kRole) return false;
     // No operator chose this name, so a provider or another authority may have given it to a stranger.
@@ -146,9 +182,9 @@ LoginMethods User::usable_logins() const {
 std::string User::to_line() const {
     std::string line = name + ":" + (password ? password->to_string() : "") + ":";
     for (const Rule& rule : rules) line += rule.to_string() + ";";
-    if (logins) line += std::string{kLoginEntry} + join(login_method_names(*logins), "+") + ";";
-    if (old_password) line += std::string{kOldPasswordEntry} + old_password->to_string() + ";";
-    for (const ScramKeys& keys : scram) line += std::string{kScramEntry} + keys.to_string() + ";";
+    if (logins) line += std::string{kLoginEntry} + "=" + join(login_method_names(*logins), "+") + ";";
+    if (old_password) line += std::string{kOldPasswordEntry} + "=" + old_password->to_string() + ";";
+    for (const ScramKeys& keys : scram) line += std::string{kScramEntry} + "=" + keys.to_string() + ";";
     return line;
 }
 
@@ -174,7 +210,8 @@ Result<Users> Users::parse(std::string_view text) {
         auto user = parse_user(lines, parsed.warnings_);
         if (!user) return std::move(user).error().while_doing(lines.place());
         std::shared_ptr<const User>& entry = parsed.users_[user->name];
-        if (entry) add_warning(parsed.warnings_, lines.place() + " replaces an earlier line of the same user");
+        if (entry && entry->to_line() != user->to_line())
+            return malformed(lines.place() + ": an earlier line has the same user; keep one of the two");
         entry = std::make_shared<const User>(std::move(*user));
         if (parsed.users_.size() > kMaxUsers)
             return Error{ErrorCode::kTooLarge, lines.place() + ": the file has more than 100,000 users"};

@@ -47,6 +47,8 @@ struct User {
     std::optional<LoginMethods> logins{};        // unset if the file does not say
     std::optional<PasswordHash> old_password{};  // works beside `password` during a rotation
     std::vector<ScramKeys> scram{};              // at most one for each password, all with the same salt
+    // A mistyped denial stands before a grant, which would then cover more than was meant. No login succeeds.
+    bool is_locked = false;
 
     // Drops an old password without a new one, and the SCRAM keys of other passwords. Returns whether there were any.
     bool drop_stale_secrets();

@@ -144,11 +144,14 @@ class Secrets(Authority):
     def add_user(self, user, rules):
         """A running server needs a moment to notice: see wait_for_login()."""
         password = self.passwords[user] = os.urandom(12).hex()
-        write_private(self.users, f"{self.users.read_text()}{user}:{pravega_hash(password)}:{rules}\n")
+        write_private(self.users, f"{self.lines_without(user)}{user}:{pravega_hash(password)}:{rules}\n")
 
     def remove_user(self, user):
+        write_private(self.users, self.lines_without(user))
+
+    def lines_without(self, user):
         lines = self.users.read_text().splitlines(keepends=True)
-        write_private(self.users, "".join(line for line in lines if not line.startswith(f"{user}:")))
+        return "".join(line for line in lines if not line.startswith(f"{user}:"))
 
     def basic(self, user):
         """The value of the header `authorization`."""

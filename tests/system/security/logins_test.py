@@ -87,15 +87,15 @@ class LoginsTest(KafkaCase):
             self.assertFalse(self.accepts("admin", "foreign-certificate"))
 
     @tiers.second
-    def test_a_mistyped_method_allows_nothing(self) -> None:
-        self.secrets.add_user("ann", "login=pasword")
+    def test_a_mistyped_method_is_refused(self) -> None:
+        self.secrets.add_user("ann", "login = token")
         self.done(self.user("add", "web", "--login", "token"))
         for wrong in ("tokens", ""):
             self.refused(self.user("login", "web", "--login", wrong), 2, "--login")
-        listed = self.done(self.user("list", "--output", "json"))
-        self.assertIn("line 2: a login method is", listed.err)
-        logins = {one["user"]: one["login"] for one in json.loads(listed.out)}
-        self.assertEqual(logins, {"admin": ["password", "certificate"], "ann": [], "web": ["token"]})
+        logins = {one["user"]: one["login"] for one in json.loads(self.done(self.user("list", "--output", "json")).out)}
+        self.assertEqual(logins, {"admin": ["password", "certificate"], "ann": ["token"], "web": ["token"]})
+        self.secrets.add_user("bob", "login=pasword")
+        self.refused(self.user("list"), 1, "line 4: entry 1: a login method is")
 
 
 if __name__ == "__main__":
