@@ -7,6 +7,7 @@
 #include "cli/settings_options.h"
 #include "common/base/lines.h"
 #include "common/base/text_file.h"
+#include "common/config/as_meant.h"
 #include "server/os/files.h"
 
 namespace millrace::cli {
@@ -91,10 +92,16 @@ Result<std::vector<KeyRange>> parse_key_ranges(std::string_view text) {
 Result<Position> parse_position(const std::string& text, const std::optional<StreamName>& stream) {
     std::string spelled = text;
     if (text.starts_with('@')) {
-        MR_TRY(spelled, load_text_file(with_home(text.substr(1))));
-        spelled = std::string{first_line(spelled)};
+        MR_TRY(const std::string contents, load_text_file(with_home(text.substr(1))));
+        ContentLines lines{contents};
+        spelled = lines.next() ? lines.content() : "";
+        // A script that appends to the file would otherwise start at its oldest position each time.
+        if (lines.next()) {
+            return Error{ErrorCode::kInvalidArgument, "file '" + text.substr(1) + "': " + lines.place() +
+                                                          " follows the position; keep only one line"};
+        }
     }
-    auto position = Position::parse(spelled);
+    auto position = Position::parse(config::unwrapped(spelled));
     if (!position) {
         return Error{
             ErrorCode::kInvalidArgument,

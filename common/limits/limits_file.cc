@@ -2,6 +2,7 @@
 #include "common/limits/limits_file.h"
 
 #include <algorithm>
+#include <cctype>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -37,18 +38,33 @@ Result<std::uint64_t> parse_value(Limit limit, std::string_view text) {
     return value;
 }
 
+// Splits at blanks, except those inside a limit such as "write = 10 MB/s".
+std::vector<std::string> words_of(std::string_view line) {
+    std::vector<std::string> words;
+    for (const std::string_view part : split(line, kWhiteSpace)) {
+        const bool is_unit = words.size() > 1 && std::isdigit(static_cast<unsigned char>(words.back().back())) != 0 &&
+                             std::string_view{"bkmgtBKMGT"}.find(part.front()) != part.npos;
+        if (words.size() > 1 && (words.back().ends_with('=') || part.starts_with('=') || is_unit))
+            words.back() += part;
+        else
+            words.emplace_back(part);
+    }
+    return words;
+}
+
 // The errors quote nothing unchecked, because the setting may name a file of secrets by mistake.
-Result<Given> parse_line(const std::vector<std::string_view>& words) {
+Result<Given> parse_line(const std::vector<std::string>& words) {
     if (words[0] != "*" && !check_internal_name("scope", words[0]))
         return bad_line("a line must begin with the name of a scope, or with * for all scopes");
     if (words.size() == 1) return bad_line("expected limits after the scope, such as write=10MB/s");
     Given given;
     for (std::size_t i = 1; i < words.size(); ++i) {
-        std::string_view value = words[i];
+        const std::string word = lower_case(words[i]);
+        std::string_view value = word;
         const auto name = std::ranges::find(kLimitNames, take_until(value, '='));
         if (name == kLimitNames.end() || value.empty()) {
             return bad_line("word " + std::to_string(i + 1) +
-                            " must be connections=, requests=, write=, read= or stored= with a value, without blanks");
+                            " must be connections=, requests=, write=, read= or stored= with a value");
         }
         const auto index = static_cast<std::size_t>(name - kLimitNames.begin());
         if (given[index]) return bad_line(std::string{*name} + " appears twice");
@@ -73,13 +89,12 @@ Result<LimitsFile> parse_limits_file(std::string_view text) {
     std::string plain{text};
     for (std::size_t at = 0; (at = plain.find("\xc2\xa0", at)) != std::string::npos;) plain.replace(at, 2, "  ");
     text = plain;
-    std::map<std::string_view, Given> lines;
+    std::map<std::string, Given> lines;
     for (ContentLines line{text}; line.next();) {
         const std::string_view content = line.content();
-        const std::vector<std::string_view> words = split(content.substr(0, content.find('#')), kWhiteSpace);
+        const std::vector<std::string> words = words_of(content.substr(0, content.find('#')));
         Result<Given> given = parse_line(words);
-        if (given && !lines.emplace(words[0], *given).second)
-            given = bad_line("'" + std::string{words[0]} + "' has a line already");
+        if (given && !lines.emplace(words[0], *given).second) given = bad_line("'" + words[0] + "' has a line already");
         if (!given) return std::move(given).error().while_doing(line.place());
     }
     LimitsFile file;

@@ -25,8 +25,15 @@ TEST(LimitsFile, AScopeInheritsWhatItsLineOmits) {
     EXPECT_EQ(file.of("other")[Limit::kRead], limits::kUnlimited);
 }
 
+TEST(LimitsFile, TakesBlanksAndCapitalsInALimit) {
+    const auto file = limits::parse_limits_file("* read=1\nShop Write = 10 MB/s requests= 5 read =Unlimited").value();
+    EXPECT_EQ(file.of("Shop")[Limit::kWrite], 10'000'000u);
+    EXPECT_EQ(file.of("Shop")[Limit::kRequests], 5u);
+    EXPECT_EQ(file.of("Shop")[Limit::kRead], limits::kUnlimited);
+}
+
 TEST(LimitsFile, ErrorsNameTheLine) {
-    for (const char* line : {"a", "b write=1", "a/b write=1", "a writes=1", "a write", "a write=", "a write=1 MB",
+    for (const char* line : {"a", "b write=1", "a/b write=1", "a writes=1", "a write", "a write=", "a write=1 000",
                              "a write=0", "a write=1 write=2", "a requests=1k", "a stored=1GB/s", "a connections=-1"}) {
         const auto file = limits::parse_limits_file(std::string{"b read=1\n\n"} + line);
         ASSERT_FALSE(file.ok()) << line;

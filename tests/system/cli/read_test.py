@@ -164,10 +164,21 @@ class ReadTest(SystemTest):
 
     def test_a_file_is_a_position_whoever_saved_it(self):
         self.write(b"one\ntwo\n", "--key", "k")
-        for spelled in (b"s/t:0.0@11", b"s/t:0.0@11\r\n", b"\xef\xbb\xbfs/t:0.0@11\r\n"):
+
+        def read_from(spelled):
             with open(self.place, "wb") as file:
                 file.write(spelled)
-            self.assertEqual(self.done(self.cli("read", "s/t", "--from", "@" + self.place)).out, b"two\n")
+            return self.cli("read", "s/t", "--from", "@" + self.place)
+
+        # The last two are what `echo` writes in the shells of Windows.
+        for spelled in (
+            b"s/t:0.0@11",
+            b"\xef\xbb\xbf# saved\r\n\r\n s/t:0.0@11\t\r\n\r\n",
+            b'"s/t:0.0@11" \r\n',
+            "s/t:0.0@11\r\n".encode("utf-16"),
+        ):
+            self.assertEqual(self.done(read_from(spelled)).out, b"two\n")
+        self.refused(read_from(b"s/t:0.0@0\ns/t:0.0@11\n"), 2, "line 2 follows the position")
 
     def test_full_and_closed_outputs(self):
         self.write(b"x" * 100 + b"\n")
