@@ -114,6 +114,8 @@ TEST(Batch, KeepsBytesDigitsAndKeys) {
     EXPECT_EQ(payloads(batch), (Texts{"[18446744073709551617,1.10]", "\0\xff"s}));
     EXPECT_EQ(batch.events[0].key, routing_position("k"));
     EXPECT_EQ(batch.events[1].key, 0.25);
+    const std::string with_nulls = R"({"data":null,"text":"a","null":null})";
+    EXPECT_EQ(payloads(parse_batch(with_nulls, BodyFormat::kJsonLines, 0, nullptr).value()), Texts{"a"});
     EXPECT_TRUE(parse_batch(std::string(Batch::kEventsMax, '\n'), BodyFormat::kLines, 0, nullptr));
     EXPECT_EQ(parse_batch(std::string(Batch::kEventsMax + 1, '\n'), BodyFormat::kLines, 0, nullptr).error().code(),
               ErrorCode::kTooLarge);

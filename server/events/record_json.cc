@@ -52,6 +52,10 @@ Result<EventHeader> header_in(const schema::Json& object) {
     return EventHeader{std::move(*name), std::move(value)};
 }
 
+bool names_bytes(std::string_view name) {
+    return name == "text" || name == "data" || name == "payload" || name == "payload_base64";
+}
+
 }  // namespace
 
 void append_record_fields(std::string& out, const Event& event, std::size_t bytes_max) {
@@ -83,9 +87,8 @@ Result<std::string> bytes_in(const schema::Json& member, bool is_base64) {
 }
 
 bool is_value_member(const schema::Json& member) {
-    const std::string& name = member.key;
-    if (name == "payload") return !member.is(JsonKind::kNull);
-    return name == "text" || name == "json" || name == "data" || name == "payload_base64";
+    // A null counts as absent, except as an event's JSON.
+    return member.key == "json" || (names_bytes(member.key) && !member.is(JsonKind::kNull));
 }
 
 Result<std::string> value_in(const schema::Json& member) {
@@ -113,10 +116,12 @@ Result<bool> RecordFields::take(const schema::Json& member) {
         if (!timestamp_ms || *timestamp_ms < kNoEventTimestamp)
             return bad_field("timestamp must be a whole number of milliseconds since 1970, or -1 for none");
     } else if (member.key == "null") {
+        if (member.is(JsonKind::kNull)) return true;
         if (!member.is(JsonKind::kBoolean)) return bad_field("null must be true or false");
         is_null = member.is_true();
-    } else if (member.key == "payload" && member.is(JsonKind::kNull)) {
-        is_null = true;
+    } else if (names_bytes(member.key) && member.is(JsonKind::kNull)) {
+        // This is how kcat writes a record without a value.
+        if (member.key == "payload") is_null = true;
     } else if (std::ranges::count(kIgnoredMembers, member.key) == 0) {
         return take_bytes_member(member, "key", key);
     }

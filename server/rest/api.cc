@@ -135,6 +135,7 @@ Result<void> decode_target(Job& job, const std::string& query) {
         MR_TRY_VOID(check_internal_name(name, job.path[name]));
     }
     MR_TRY(job.query, parse_query(query));
+    if (!job.match.skips_unknown) MR_TRY_VOID(check_query(job.query, job.match.parameters));
     // This parameter only filters lists.
     if (const auto filter = job.query.find("stream"); filter != job.query.end()) {
         const std::size_t begin = filter->second.find('/') + 1;
@@ -142,6 +143,19 @@ Result<void> decode_target(Job& job, const std::string& query) {
             filter->second.replace(begin, name.size(), stream_of_topic(name));
     }
     return ok();
+}
+
+// Errors: kInvalidArgument, and kUnsupported for status 415.
+Result<Body> read_json_body(const Match& match, const std::string& content_type, const std::string& bytes) {
+    MR_TRY(const std::string text, decode_text(bytes));
+    // Clients send one of these where a route takes no fields.
+    const bool is_absent = trimmed(text).empty() || trimmed(text) == "null";
+    if (is_absent && match.fields.empty() && !match.skips_unknown) return Result<Body>{Body{}};
+    // A byte order mark overrides the charset in the header.
+    MR_TRY_VOID(check_reading(is_utf16(bytes) ? "" : content_type, text, Reading::kJson));
+    Result<Body> body = parse_body(text);
+    if (body && !match.skips_unknown) MR_TRY_VOID(check_fields(*body, "the body", match.fields));
+    return body;
 }
 
 HttpResponse with_safe_headers(HttpResponse response) {
@@ -287,7 +301,7 @@ private:
         if (gate_.closed()) co_return error_reply(503, "the server stops");
         if (!job->body) co_return ticket.refusal();
         if (!held) co_return error_reply(429, held.error().detail());
-        if (!has_body) job->body.reset();
+        if (!has_body && job->match.skips_unknown) job->body.reset();
 
         job->content_type = header_of(call.headers, "content-type");
         job->last_event_id = header_of(call.headers, "last-event-id");
@@ -382,6 +396,10 @@ private:
     }
 
     Answer handle(Job& job, client::ClientCore* client) {
+        Result<Body> body{Body{}};
+        if (job.body && job.match.handle != append_events)
+            body = read_json_body(job.match, job.content_type, *std::exchange(job.body, std::nullopt));
+        if (!body) co_return error_reply(body.error().is(ErrorCode::kUnsupported) ? 415 : 400, body.error().detail());
         std::optional<Transfer> transfer;
         if (client == nullptr) {
             MR_CO_TRY(Transfer made, transfer_for(job));
@@ -392,19 +410,11 @@ private:
                   .caller = std::move(job.caller),
                   .path = std::move(job.path),
                   .query = std::move(job.query),
-                  .body = {},
+                  .body = std::move(*body),
                   .transfer = transfer ? &*transfer : nullptr};
         call.node = options_.node.get();
         call.sampler = options_.sampler;
         call.peer = job.credentials.peer;
-        if (job.body) {
-            // A byte order mark overrides the charset in the header.
-            if (is_utf16(*job.body)) job.content_type.clear();
-            MR_CO_TRY(*job.body, decode_text(*job.body));
-            const Result<void> fits = check_reading(job.content_type, *job.body, Reading::kJson);
-            if (!fits) co_return error_reply(415, fits.error().detail());
-            MR_CO_TRY(call.body, parse_body(*job.body));
-        }
         if (may_name_topic(header_of(call.path, "stream"))) MR_CO_TRY_VOID(co_await resolve_topic(call));
         co_return co_await job.match.handle(call);
     }

@@ -159,8 +159,7 @@ Task<Result<std::optional<HttpResponse>>> await_rate(Call& call, const events::B
 }  // namespace
 
 Answer append_events(Call& call) {
-    MR_CO_TRY_VOID(check_transfer(call, Permission::kAppend,
-                                  {"format", "key", "atomic", "writer", "sequence", "schema", "message", "dialect"}));
+    MR_CO_TRY_VOID(check_transfer(call, Permission::kAppend));
     Transfer& transfer = *call.transfer;
     MR_CO_TRY(const bool atomic, flag_in(call, "atomic"));
     MR_CO_TRY(const std::size_t index, choice_in(call, "format", {"raw", "lines", "json-lines"}));
@@ -213,7 +212,7 @@ Answer append_events(Call& call) {
 }
 
 Answer create_writer(Call& call) {
-    MR_CO_TRY_VOID(check_transfer(call, Permission::kAppend, {}));
+    MR_CO_TRY_VOID(check_transfer(call, Permission::kAppend));
     const StreamName stream = call.stream();
     MR_CO_TRY(const auto ticket, co_await call.transfer->lease.session.appender.issue_writer(stream, user_of(call)));
     co_return json_reply({{"writer", ticket.text(stream)}, {"next_sequence", 1}}, 201);

@@ -23,6 +23,7 @@ Answer search_bookmarks(Call& call) {
     }
     const std::string search = lower_case(call.text("search"));
     const std::string stream = call.text("stream");
+    if (!stream.empty()) MR_CO_TRY_VOID(StreamName::parse(stream));
     const auto is_stream = [&stream](const auto& one) { return one.position.stream.to_string() == stream; };
     // Only the page's bookmarks stay in memory.
     std::vector<std::pair<std::string, BookmarkDescription>> page;

@@ -2,9 +2,11 @@
 #include "server/rest/call.h"
 
 #include <algorithm>
+#include <cmath>
 
 #include "common/base/percent.h"
 #include "common/base/text.h"
+#include "common/schema/json.h"
 #include "server/frontend/json_text.h"
 
 namespace millrace::server::rest {
@@ -19,17 +21,34 @@ Result<std::int64_t> whole_number(std::string_view digits, const std::string& na
     return bad_input(name + " must be a whole number from " + std::to_string(min) + " to " + std::to_string(max));
 }
 
-bool nests_too_deep(std::string_view json) {
+// Counts the members of all objects in the text. Returns nothing if it nests too deep.
+std::optional<std::size_t> members_in_text(std::string_view json) {
     int depth = 0;
+    std::size_t members = 0;
     bool in_string = false;
-    for (std::size_t i = 0; i < json.size() && depth <= kBodyDepthMax; ++i) {
+    for (std::size_t i = 0; i < json.size(); ++i) {
         const char c = json[i];
         if (c == '"') in_string = !in_string;
         if (c == '\\') ++i;
-        if (!in_string && (c == '[' || c == '{')) ++depth;
+        if (!in_string && c == ':') ++members;
+        if (!in_string && (c == '[' || c == '{') && ++depth > kBodyDepthMax) return std::nullopt;
         if (!in_string && (c == ']' || c == '}')) --depth;
     }
-    return depth > kBodyDepthMax;
+    return members;
+}
+
+std::size_t members_in_tree(const Body& value) {
+    if (!value.is_structured()) return 0;
+    std::size_t members = value.is_object() ? value.size() : 0;
+    for (const Body& item : value) members += members_in_tree(item);
+    return members;
+}
+
+Result<void> check_name(const std::string& name, std::string_view known, const std::string& refusal) {
+    const std::vector<std::string_view> names = split(known, " ");
+    if (std::ranges::count(names, name) > 0) return ok();
+    return bad_input(refusal + " '" + name.substr(0, 100) + "'" +
+                     (names.empty() ? "" : "; it takes " + join({names.begin(), names.end()}, ", ")));
 }
 
 int status_for(const Error& error) {
@@ -98,17 +117,32 @@ Result<std::map<std::string, std::string>> parse_query(std::string_view query) {
 }
 
 Result<Body> parse_body(const std::string& text) {
-    if (nests_too_deep(text))
-        return bad_input("the body nests deeper than " + std::to_string(kBodyDepthMax) + " levels");
+    const std::optional<std::size_t> members = members_in_text(text);
+    if (!members) return bad_input("the body nests deeper than " + std::to_string(kBodyDepthMax) + " levels");
     try {
         Body body = Body::parse(text);
         if (!body.is_object()) return bad_input("the body must be a JSON object");
+        // The library keeps only the last value of a key. Our slower parser refuses the text, and names the key.
+        if (members_in_tree(body) != *members) MR_TRY_VOID(schema::Json::parse(text));
         return Result<Body>{std::move(body)};
     } catch (const Body::exception& error) {
         // The library's text begins with its own code in brackets, and may quote the whole body.
         const std::string_view why = error.what();
         return bad_input("the body is not JSON:" + std::string{why.substr(why.find(']') + 1, 300)});
     }
+}
+
+Result<void> check_query(const std::map<std::string, std::string>& query, std::string_view known) {
+    for (const auto& [name, value] : query) MR_TRY_VOID(check_name(name, known, "this route has no parameter"));
+    return ok();
+}
+
+Result<void> check_fields(const Body& object, const std::string& what, std::string_view known) {
+    if (!object.is_object()) return bad_input(what + " must be an object");
+    for (const auto& item : object.items()) {
+        if (!item.value().is_null()) MR_TRY_VOID(check_name(item.key(), known, what + " cannot have the field"));
+    }
+    return ok();
 }
 
 const Body* field_of(const Body& object, const std::string& name) {
@@ -122,8 +156,16 @@ Result<std::string> text_in(const Body& object, const std::string& name) {
     return value->get<std::string>();
 }
 
+std::string plain_text_of(const Body& value) {
+    if (value.is_string()) return value.get<std::string>();
+    // A double beyond 2^53 may not be the number that was sent.
+    const double real = value.is_number_float() ? value.get<double>() : 0.5;
+    if (std::trunc(real) == real && std::abs(real) < 0x1p53) return std::to_string(static_cast<std::int64_t>(real));
+    return value.dump();
+}
+
 Result<std::int64_t> number_of(const Body& value, const std::string& name, std::int64_t min, std::int64_t max) {
-    return whole_number(value.is_string() ? value.get<std::string>() : value.dump(), name, min, max);
+    return whole_number(plain_text_of(value), name, min, max);
 }
 
 Result<std::int64_t> number_in(const Body& object, const std::string& name, std::int64_t min, std::int64_t max,

@@ -62,11 +62,19 @@ struct Call {
 
 Result<std::string> url_decoded(std::string_view text);
 Result<std::map<std::string, std::string>> parse_query(std::string_view query);
+// Refuses an object that has a key twice.
 Result<Body> parse_body(const std::string& text);
+
+// These refuse a name that is not among the words of `known`, because a misspelt one could switch a guarantee off or
+// delete events. A field that is null counts as absent.
+Result<void> check_query(const std::map<std::string, std::string>& query, std::string_view known);
+Result<void> check_fields(const Body& object, const std::string& what, std::string_view known);
 
 // Returns null if `object` lacks the field, or if the field is JSON's null.
 const Body* field_of(const Body& object, const std::string& name);
 Result<std::string> text_in(const Body& object, const std::string& name);
+// Returns a string as it is, and other values as JSON. Writes 5.0 as 5, because some languages have only floats.
+std::string plain_text_of(const Body& value);
 // Like Pravega, these also accept digits in a string.
 Result<std::int64_t> number_of(const Body& value, const std::string& name, std::int64_t min, std::int64_t max);
 Result<std::int64_t> number_in(const Body& object, const std::string& name, std::int64_t min, std::int64_t max,

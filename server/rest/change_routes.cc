@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The routes that reset a reader group, and that change some policies of a stream while the rest stays.
-#include <set>
 
 #include "client/group/group_admin.h"
 #include "client/streams/stream_admin.h"
@@ -12,18 +11,8 @@
 namespace millrace::server::rest {
 namespace {
 
-// A misspelt bound of a retention policy would delete events.
-Result<void> check_keys(const Body& object, const std::string& what, const std::set<std::string>& known) {
-    if (!object.is_object()) return bad_input(what + " must be an object");
-    for (const auto& item : object.items()) {
-        if (!known.contains(item.key()))
-            return bad_input(what + " cannot have the field '" + item.key().substr(0, 100) + "'");
-    }
-    return ok();
-}
-
 Result<ScalingPolicy> scaling_in(const Body& json, const ScalingPolicy& present) {
-    MR_TRY_VOID(check_keys(json, "scaling", {"type", "target_rate", "scale_factor"}));
+    MR_TRY_VOID(check_fields(json, "scaling", "type target_rate scale_factor"));
     MR_TRY(const std::string type, text_in(json, "type"));
     if (type == "fixed") return ScalingPolicy{};
     if (type != "events" && type != "kib") return bad_input("the type of scaling must be fixed, events or kib");
@@ -39,11 +28,11 @@ Result<RetentionPolicy> retention_in(const Body& json) {
     if (!type || (*type != "none" && *type != "time" && *type != "size"))
         return bad_input("the type of retention must be none, time or size");
     if (*type == "none") {
-        MR_TRY_VOID(check_keys(json, "retention of the type none", {"type"}));
+        MR_TRY_VOID(check_fields(json, "retention of the type none", "type"));
         return RetentionPolicy{};
     }
     const std::string unit = *type == "time" ? "_ms" : "_bytes";
-    MR_TRY_VOID(check_keys(json, "retention by " + *type, {"type", "keep_at_least" + unit, "keep_at_most" + unit}));
+    MR_TRY_VOID(check_fields(json, "retention by " + *type, "type keep_at_least" + unit + " keep_at_most" + unit));
     MR_TRY(const std::int64_t least, number_in(json, "keep_at_least" + unit, 0, kAnyNumber, 0));
     MR_TRY(const std::int64_t most, number_in(json, "keep_at_most" + unit, 0, kAnyNumber, 0));
     if (least == 0 && most == 0) return bad_input("retention needs keep_at_least" + unit + " or keep_at_most" + unit);
@@ -55,7 +44,6 @@ Result<RetentionPolicy> retention_in(const Body& json) {
 }  // namespace
 
 Answer update_policies(Call& call) {
-    MR_CO_TRY_VOID(check_keys(call.body, "the body", {"min_segments", "scaling", "retention"}));
     const ConfigChange change = [&call](StreamConfig& config) -> Result<void> {
         MR_TRY(const std::int64_t segments,
                number_in(call.body, "min_segments", 1, controller::stream::kMaxSegments, config.min_segments));
@@ -74,7 +62,6 @@ Answer update_policies(Call& call) {
 }
 
 Answer reset_group(Call& call) {
-    MR_CO_TRY_VOID(check_keys(call.body, "the body", {"to"}));
     MR_CO_TRY(const std::string to, text_in(call.body, "to"));
     const Result<ParsedTime> time = parse_time(to, Instant{std::chrono::milliseconds{call.now_ms()}});
     const bool is_time = to != "head" && to != "tail";

@@ -41,6 +41,8 @@ Answer search_kafka_groups(Call& call) {
     }
     if (!call.text("stream").empty()) {
         MR_CO_TRY(const StreamName name, StreamName::parse(call.text("stream")));
+        if (!call.text("scope").empty() && call.text("scope") != name.scope)
+            co_return bad_input("stream lies in another scope than scope names; leave scope out");
         request.set_scope(name.scope);
         stream = name.stream;
     }
@@ -75,8 +77,6 @@ Answer delete_kafka_group(Call& call) {
 Answer reset_kafka_group(Call& call) {
     MR_CO_TRY(KafkaRequest request, kafka_request(call, KafkaRequest::RESET));
     MR_CO_TRY(const std::string to, text_in(call.body, "to"));
-    // A field that seems to narrow the reset must not be ignored.
-    if (call.body.size() > 1) co_return bad_input("the body can only have the field 'to'");
     request.set_to(to == "head" ? KafkaRequest::HEAD : to == "tail" ? KafkaRequest::TAIL : KafkaRequest::TIME);
     if (request.to() == KafkaRequest::TIME) {
         const Result<ParsedTime> time = parse_time(to, Instant{std::chrono::milliseconds{call.now_ms()}});

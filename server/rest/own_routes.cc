@@ -5,6 +5,7 @@
 
 #include "client/streams/stream_admin.h"
 #include "client/streams/topic_calls.h"
+#include "common/base/text.h"
 #include "common/telemetry/metrics.h"
 #include "controller/stream/epoch.h"
 #include "proto/controller/copy_calls.h"
@@ -178,7 +179,7 @@ Answer truncate_stream(Call& call) {
     MR_CO_TRY(const std::string at, text_in(call.body, "at"));
     client::StreamAdmin admin{call.client};
     // The command line's parse_position() would read the file that "@NAME" names.
-    Result<Position> head = Position::parse(at);
+    Result<Position> head = Position::parse(trimmed(at));
     if (at == "tail") head = co_await admin.tail(call.stream());
     if (!head) co_return head.error();
     std::vector<std::int64_t> partitions;

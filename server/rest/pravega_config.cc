@@ -13,6 +13,7 @@ constexpr std::int64_t kDayMs = 24 * kHourMs;
 constexpr std::int64_t kInt32Max = std::numeric_limits<std::int32_t>::max();
 
 Result<void> read_scaling(const Body& json, pb::ScalingPolicy& policy) {
+    MR_TRY_VOID(check_fields(json, "it", "type minSegments targetRate scaleFactor"));
     const Result<std::string> name = text_in(json, "type");
     pb::ScalingPolicy::ScalingPolicyType type{};
     if (!name || !pb::ScalingPolicy::ScalingPolicyType_Parse(*name, &type)) {
@@ -34,7 +35,7 @@ Result<std::int64_t> read_period_ms(const Body& json, const std::string& days_na
     MR_TRY(const auto whole_days, number_in(json, days_name, 0, kInt32Max, 0));
     const Body* const parts = field_of(json, parts_name);
     if (whole_days != 0 || parts == nullptr) return whole_days * kDayMs;
-    if (!parts->is_object()) return bad_input(parts_name + " must be an object");
+    MR_TRY_VOID(check_fields(*parts, parts_name, "days hours minutes"));
     MR_TRY(const auto days, number_in(*parts, "days", 0, kInt32Max, 0));
     MR_TRY(const auto hours, number_in(*parts, "hours", 0, kInt32Max, 0));
     MR_TRY(const auto minutes, number_in(*parts, "minutes", 0, kInt32Max, 0));
@@ -42,6 +43,7 @@ Result<std::int64_t> read_period_ms(const Body& json, const std::string& days_na
 }
 
 Result<void> read_retention(const Body& json, pb::RetentionPolicy& policy) {
+    MR_TRY_VOID(check_fields(json, "it", "type value timeBasedRetention maxValue maxTimeBasedRetention"));
     const Result<std::string> type = text_in(json, "type");
     std::int64_t least = 0;
     std::int64_t most = 0;
@@ -99,7 +101,10 @@ Result<pb::StreamConfig> read_stream_request(const StreamName& stream, const Bod
             return std::move(read).error().while_doing("retentionPolicy");
         }
     }
-    if (const Body* const tags = field_of(body, "streamTags")) {
+    if (const Body* const scope = field_of(body, "scopeName"); scope != nullptr && *scope != stream.scope)
+        return bad_input("scopeName differs from the scope in the path; leave it out");
+    // A reply has the second name.
+    if (const Body* const tags = field_of(body, field_of(body, "streamTags") != nullptr ? "streamTags" : "tags")) {
         for (const Body& tag : *tags) {
             if (!tags->is_array() || !tag.is_string()) return bad_input("streamTags must be an array of strings");
             config.mutable_tags()->add_tag(tag.get<std::string>());

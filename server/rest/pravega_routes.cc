@@ -12,6 +12,7 @@
 #include "server/frontend/json_text.h"
 #include "server/rest/pravega_config.h"
 #include "server/rest/routes.h"
+#include "server/rest/transfer.h"
 
 namespace millrace::server::rest {
 namespace {
@@ -75,8 +76,15 @@ Answer delete_scope(Call& call) {
 }
 
 Answer list_streams(Call& call) {
-    const bool internal = call.text("filter_type") == "showInternalStreams";
-    const bool by_tag = call.text("filter_type") == "tag" && call.query.contains("filter_value");
+    const std::string filter = call.text("filter_type");
+    const bool by_tag = filter == "tag";
+    if (!filter.empty() && !by_tag && filter != "showInternalStreams")
+        co_return bad_input("filter_type must be tag or showInternalStreams");
+    if (by_tag ? !call.query.contains("filter_value") : filter.empty() && !call.text("filter_value").empty())
+        co_return bad_input("filter_type=tag and filter_value need each other");
+    // Pravega's earlier API has a parameter of this name.
+    MR_CO_TRY(const bool asks_for_internal, flag_in(call, "showInternalStreams"));
+    const bool internal = asks_for_internal || filter == "showInternalStreams";
     const std::string tag = call.text("filter_value");
     MR_CO_TRY(std::vector<std::string> names, co_await call.client.controller.list_streams(call.scope()));
     std::erase_if(names, [&](const std::string& name) { return name.starts_with('_') != internal; });

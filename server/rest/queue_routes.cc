@@ -24,6 +24,7 @@ Result<std::vector<Queue::Settlement>> settlements_in(const Body& body) {
         bad_input(R"(the body must be like {"accept": ["RECEIPT"]}, with accept, release, reject or renew)");
     std::vector<Queue::Settlement> settlements;
     for (const auto& [name, receipts] : body.items()) {
+        if (receipts.is_null()) continue;
         const auto* const verdict = std::ranges::find(kVerdicts, name);
         if (verdict == kVerdicts.end() || !receipts.is_array()) return misshapen;
         for (const Body& receipt : receipts) {
@@ -45,7 +46,6 @@ Result<std::chrono::nanoseconds> wait_in(const std::map<std::string, std::string
 }
 
 Answer take_records(Call& call) {
-    MR_CO_TRY_VOID(check_query(call, {"limit", "wait", "format", "decode", "dialect", "strip_length"}));
     MR_CO_TRY(const events::EventView view, view_of(call));
     MR_CO_TRY(const std::int64_t limit, call.number("limit", 1, proto::kQueueRecordsMax, 1));
     MR_CO_TRY(const std::chrono::nanoseconds wait, wait_in(call.query));
@@ -85,9 +85,7 @@ Answer take_records(Call& call) {
 }
 
 Answer settle_records(Call& call) {
-    MR_CO_TRY_VOID(check_query(call, {}));
-    MR_CO_TRY(const Body body, parse_body(call.transfer->body));
-    MR_CO_TRY(const std::vector<Queue::Settlement> settlements, settlements_in(body));
+    MR_CO_TRY(const std::vector<Queue::Settlement> settlements, settlements_in(call.body));
     MR_CO_TRY(const std::vector<Queue::Outcome> outcomes,
               co_await client::settle_in_group(call.client, {call.scope(), call.path.at("id")}, settlements,
                                                call.transfer->time / 2));

@@ -137,7 +137,7 @@ private:
         // The user's other tokens keep the session alive, so nothing else would end a token that is never checked.
         if (!caller && (call_.caller->expires || !caller.error().is(ErrorCode::kUnavailable))) co_return caller.error();
         if (caller) call_.caller = std::move(*caller);
-        co_return check_transfer(call_, Permission::kRead, {});
+        co_return check_transfer(call_, Permission::kRead);
     }
 
     Result<void> weigh(std::size_t segments) { return place_.weigh(1 + segments / kSegmentsPerFollower); }
@@ -431,9 +431,7 @@ Task<Result<std::string>> shown(Call& call, const EventView& view, const StoredE
 }
 
 Answer read_page(Call& call) {
-    MR_CO_TRY_VOID(check_transfer(call, Permission::kRead,
-                                  {"from", "limit", "format", "decode", "dialect", "max_bytes", "contains", "where",
-                                   "segment", "key", "key_base64", "strip_length", "partition", "record"}));
+    MR_CO_TRY_VOID(check_transfer(call, Permission::kRead));
     MR_CO_TRY(const EventView view, view_of(call));
     MR_CO_TRY(const std::int64_t limit, call.number("limit", 1, 10'000, 100));
     MR_CO_TRY(Start start, start_of(call, "head"));
@@ -442,9 +440,7 @@ Answer read_page(Call& call) {
 }
 
 Answer follow_stream(Call& call) {
-    MR_CO_TRY_VOID(check_transfer(call, Permission::kRead,
-                                  {"from", "batch", "format", "decode", "dialect", "max_bytes", "contains", "where",
-                                   "access_token", "key", "key_base64", "strip_length"}));
+    MR_CO_TRY_VOID(check_transfer(call, Permission::kRead));
     MR_CO_TRY(EventView view, view_of(call));
     MR_CO_TRY(const bool batches, flag_in(call, "batch"));
     Start start{std::exchange(call.transfer->last_event_id, {}), ""};

@@ -12,21 +12,28 @@ struct Route {
     std::string_view method;
     std::string_view path;
     Answer (*handle)(Call&);
+    // The names that the query and the body may have. Confluent's protocol skips unknown ones, so its routes list none.
+    std::string_view parameters = "";
+    std::string_view fields = "";
 };
+
+// A script may send the reply of a GET back, which has scopeName and tags.
+constexpr std::string_view kStreamFields =
+    "scopeName streamName scalingPolicy retentionPolicy streamTags tags timestampAggregationTimeout rolloverSizeBytes";
 
 // tests/system/server/rest_test.py compares this table with openapi.yaml.
 constexpr Route kRoutes[] = {
     {"GET", "/v1/scopes", list_scopes},
-    {"POST", "/v1/scopes", create_scope},
+    {"POST", "/v1/scopes", create_scope, "", "scopeName"},
     {"GET", "/v1/scopes/{scope}", get_scope},
     {"DELETE", "/v1/scopes/{scope}", delete_scope},
-    {"GET", "/v1/scopes/{scope}/streams", list_streams},
-    {"POST", "/v1/scopes/{scope}/streams", create_stream},
+    {"GET", "/v1/scopes/{scope}/streams", list_streams, "filter_type filter_value showInternalStreams"},
+    {"POST", "/v1/scopes/{scope}/streams", create_stream, "", kStreamFields},
     {"GET", "/v1/scopes/{scope}/streams/{stream}", get_stream},
-    {"PUT", "/v1/scopes/{scope}/streams/{stream}", update_stream},
+    {"PUT", "/v1/scopes/{scope}/streams/{stream}", update_stream, "", kStreamFields},
     {"DELETE", "/v1/scopes/{scope}/streams/{stream}", delete_stream},
-    {"PUT", "/v1/scopes/{scope}/streams/{stream}/state", update_stream_state},
-    {"GET", "/v1/scopes/{scope}/streams/{stream}/scaling-events", get_scaling_events},
+    {"PUT", "/v1/scopes/{scope}/streams/{stream}/state", update_stream_state, "", "streamState"},
+    {"GET", "/v1/scopes/{scope}/streams/{stream}/scaling-events", get_scaling_events, "from to"},
     {"GET", "/v1/scopes/{scope}/readergroups", list_reader_groups},
     {"GET", "/v1/scopes/{scope}/readergroups/{group}", get_reader_group},
     {"DELETE", "/v1/scopes/{scope}/readergroups/{group}", delete_reader_group},
@@ -35,45 +42,49 @@ constexpr Route kRoutes[] = {
     {"GET", "/api/v1/cluster", get_cluster},
     {"GET", "/api/v1/node/latency", get_node_latency},
     {"GET", "/api/v1/node/space", get_node_space},
-    {"GET", "/api/v1/streams", search_streams},
+    {"GET", "/api/v1/streams", search_streams, "scope search sort sizes tags recent offset limit"},
     {"GET", "/api/v1/streams/{scope}/{stream}", describe_stream},
-    {"GET", "/api/v1/streams/{scope}/{stream}/history", get_history},
+    {"GET", "/api/v1/streams/{scope}/{stream}/history", get_history, "epochs"},
     {"GET", "/api/v1/streams/{scope}/{stream}/storage", get_storage},
-    {"GET", "/api/v1/streams/{scope}/{stream}/older-events", get_older_events},
-    {"GET", "/api/v1/streams/{scope}/{stream}/event-times", get_event_times},
-    {"GET", "/api/v1/streams/{scope}/{stream}/heatmap", get_heatmap},
-    {"GET", "/api/v1/streams/{scope}/{stream}/events", get_newest_events},
-    {"GET", "/api/v1/streams/{scope}/{stream}/event", get_event},
-    {"POST", "/api/v1/streams/{scope}/{stream}/events", append_events},
+    {"GET", "/api/v1/streams/{scope}/{stream}/older-events", get_older_events,
+     "before contains where key key_base64 segment limit max_bytes decode strip_length"},
+    {"GET", "/api/v1/streams/{scope}/{stream}/event-times", get_event_times, "at"},
+    {"GET", "/api/v1/streams/{scope}/{stream}/heatmap", get_heatmap, "since_ms"},
+    {"GET", "/api/v1/streams/{scope}/{stream}/events", get_newest_events, "limit max_bytes decode strip_length"},
+    {"GET", "/api/v1/streams/{scope}/{stream}/event", get_event, "segment offset decode strip_length"},
+    {"POST", "/api/v1/streams/{scope}/{stream}/events", append_events,
+     "format key atomic writer sequence schema message dialect"},
     {"POST", "/api/v1/streams/{scope}/{stream}/writers", create_writer},
-    {"GET", "/api/v1/streams/{scope}/{stream}/page", read_page},
-    {"GET", "/api/v1/streams/{scope}/{stream}/follow", follow_stream},
-    {"POST", "/api/v1/streams/{scope}/{stream}/policies", update_policies},
-    {"POST", "/api/v1/streams/{scope}/{stream}/scale", scale_stream},
-    {"POST", "/api/v1/streams/{scope}/{stream}/truncate", truncate_stream},
-    {"GET", "/api/v1/groups", search_groups},
-    {"GET", "/api/v1/groups/{scope}/{group}", get_group_lag},
-    {"POST", "/api/v1/groups/{scope}/{group}/reset", reset_group},
-    {"GET", "/api/v1/bookmarks", search_bookmarks},
+    {"GET", "/api/v1/streams/{scope}/{stream}/page", read_page,
+     "from limit format decode dialect max_bytes contains where segment key key_base64 strip_length partition record"},
+    {"GET", "/api/v1/streams/{scope}/{stream}/follow", follow_stream,
+     "from batch format decode dialect max_bytes contains where access_token key key_base64 strip_length"},
+    {"POST", "/api/v1/streams/{scope}/{stream}/policies", update_policies, "", "min_segments scaling retention"},
+    {"POST", "/api/v1/streams/{scope}/{stream}/scale", scale_stream, "", "seal ranges"},
+    {"POST", "/api/v1/streams/{scope}/{stream}/truncate", truncate_stream, "", "at"},
+    {"GET", "/api/v1/groups", search_groups, "scope search recent stream offset limit"},
+    {"GET", "/api/v1/groups/{scope}/{group}", get_group_lag, "recent"},
+    {"POST", "/api/v1/groups/{scope}/{group}/reset", reset_group, "", "to"},
+    {"GET", "/api/v1/bookmarks", search_bookmarks, "scope search stream offset limit"},
     {"GET", "/api/v1/bookmarks/{scope}/{bookmark}", get_bookmark},
     {"DELETE", "/api/v1/bookmarks/{scope}/{bookmark}", delete_bookmark},
-    {"GET", "/api/v1/kafka-groups", search_kafka_groups},
-    {"GET", "/api/v1/kafka-groups/{scope}", get_kafka_group},
-    {"DELETE", "/api/v1/kafka-groups/{scope}", delete_kafka_group},
-    {"POST", "/api/v1/kafka-groups/{scope}/reset", reset_kafka_group},
-    {"GET", "/api/v1/kafka-transactions", list_kafka_transactions},
-    {"POST", "/api/v1/kafka-transactions/{scope}/abort", abort_kafka_transaction},
-    {"POST", "/api/v1/queues/{scope}/{id}/take", take_records},
-    {"POST", "/api/v1/queues/{scope}/{id}/settle", settle_records},
-    {"GET", "/api/v1/subjects", search_subjects},
-    {"GET", "/api/v1/tables", search_tables},
+    {"GET", "/api/v1/kafka-groups", search_kafka_groups, "scope search sort stream offset limit"},
+    {"GET", "/api/v1/kafka-groups/{scope}", get_kafka_group, "group"},
+    {"DELETE", "/api/v1/kafka-groups/{scope}", delete_kafka_group, "group"},
+    {"POST", "/api/v1/kafka-groups/{scope}/reset", reset_kafka_group, "group", "to"},
+    {"GET", "/api/v1/kafka-transactions", list_kafka_transactions, "scope"},
+    {"POST", "/api/v1/kafka-transactions/{scope}/abort", abort_kafka_transaction, "id"},
+    {"POST", "/api/v1/queues/{scope}/{id}/take", take_records, "limit wait format decode dialect strip_length"},
+    {"POST", "/api/v1/queues/{scope}/{id}/settle", settle_records, "", "accept release reject renew"},
+    {"GET", "/api/v1/subjects", search_subjects, "scope search offset limit"},
+    {"GET", "/api/v1/tables", search_tables, "scope search offset limit"},
     {"GET", "/api/v1/tables/{scope}/{table}", describe_table},
-    {"GET", "/api/v1/tables/{scope}/{table}/entries", list_table_entries},
-    {"POST", "/api/v1/topics/{scope}", create_topic},
+    {"GET", "/api/v1/tables/{scope}/{table}/entries", list_table_entries, "prefix from limit max_bytes"},
+    {"POST", "/api/v1/topics/{scope}", create_topic, "", "name partitions settings"},
     {"GET", "/api/v1/topics/{scope}/{stream}", describe_topic},
-    {"GET", "/api/v1/topics/{scope}/{stream}/offsets", find_records},
-    {"POST", "/api/v1/topics/{scope}/{stream}/partitions", set_partitions},
-    {"POST", "/api/v1/topics/{scope}/{stream}/settings", change_topic_settings},
+    {"GET", "/api/v1/topics/{scope}/{stream}/offsets", find_records, "at"},
+    {"POST", "/api/v1/topics/{scope}/{stream}/partitions", set_partitions, "", "partitions convert"},
+    {"POST", "/api/v1/topics/{scope}/{stream}/settings", change_topic_settings, "", "settings"},
     {"GET", "/registry/{scope}", get_registry},
     {"GET", "/registry/{scope}/contexts", list_contexts},
     {"GET", "/registry/{scope}/v1/metadata/id", get_registry_id},
@@ -150,6 +161,9 @@ Match match_route(std::string_view method, std::string_view path) {
             .append(route.method == "GET" ? "GET, HEAD" : route.method);
         if (route.method != method) continue;
         match.handle = route.handle;
+        match.parameters = route.parameters;
+        match.fields = route.fields;
+        match.skips_unknown = route.path.starts_with("/registry/");
         match.names = std::move(*names);
     }
     return match;

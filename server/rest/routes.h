@@ -17,6 +17,10 @@ struct Match {
     Answer (*handle)(Call&) = nullptr;         // null if no route has this method and path
     std::map<std::string, std::string> names;  // the variable parts of the path, still encoded
     std::string allowed;                       // the methods of this path, such as "GET, HEAD, POST"
+    // The names that the query and the body may have, separated by blanks.
+    std::string_view parameters;
+    std::string_view fields;
+    bool skips_unknown = false;
 };
 
 bool is_registry_path(std::string_view path);

@@ -20,7 +20,7 @@ Result<TopicSettingChanges> topic_settings_in(const Body& settings) {
     for (const auto& item : settings.items()) {
         const Body& value = item.value();
         std::optional<std::string>& change = changes[item.key()];
-        if (!value.is_null()) change = value.is_string() ? value.get<std::string>() : value.dump();
+        if (!value.is_null()) change = plain_text_of(value);
     }
     return changes;
 }
@@ -73,7 +73,7 @@ Answer describe_topic(Call& call) {
 }
 
 Answer find_records(Call& call) {
-    MR_CO_TRY_VOID(check_transfer(call, Permission::kRead, {"at"}));
+    MR_CO_TRY_VOID(check_transfer(call, Permission::kRead));
     MR_CO_TRY(const std::vector<EventPlace> places, parse_event_places(call.text("at"), "at"));
     if (places.size() > 100) co_return bad_input("at may name at most 100 events");
     MR_CO_TRY_VOID(co_await call.client.controller.configuration(call.stream()));

@@ -9,17 +9,7 @@
 
 namespace millrace::server::rest {
 
-Result<void> check_query(const Call& call, std::initializer_list<std::string_view> known) {
-    for (const auto& [name, value] : call.query) {
-        if (std::ranges::count(known, name) > 0) continue;
-        return bad_input("this route has no parameter '" + name.substr(0, 100) + "'" +
-                         (known.size() == 0 ? "" : "; it takes " + join({known.begin(), known.end()}, ", ")));
-    }
-    return ok();
-}
-
-Result<void> check_transfer(const Call& call, Permission permission, std::initializer_list<std::string_view> known) {
-    MR_TRY_VOID(check_query(call, known));
+Result<void> check_transfer(const Call& call, Permission permission) {
     const StreamName stream = call.stream();
     // The streams of reader groups and of the system have other permissions, and other contents than events.
     MR_TRY_VOID(check_user_name("scope", stream.scope));

@@ -33,10 +33,8 @@ inline constexpr std::chrono::seconds kRetryTime{5};
 
 inline constexpr std::string_view kEventStreamType = "text/event-stream; charset=utf-8";
 
-// Refuses other parameters, because a misspelt one could switch a guarantee off.
-Result<void> check_query(const Call& call, std::initializer_list<std::string_view> known);
-// Also checks the permission, which a session's token may outlast.
-Result<void> check_transfer(const Call& call, Permission permission, std::initializer_list<std::string_view> known);
+// Checks the names and the permission, which a session's token may outlast.
+Result<void> check_transfer(const Call& call, Permission permission);
 // Returns the index of the parameter's value among `words`, or 0 if the query lacks it.
 Result<std::size_t> choice_in(const Call& call, const std::string& name, std::initializer_list<std::string_view> words);
 // Takes true and false in any case, because Python writes True.

@@ -14,7 +14,7 @@
 namespace millrace::server::rest {
 
 Answer get_event(Call& call) {
-    MR_CO_TRY_VOID(check_transfer(call, Permission::kRead, {"segment", "offset", "decode", "strip_length"}));
+    MR_CO_TRY_VOID(check_transfer(call, Permission::kRead));
     MR_CO_TRY(const std::int64_t id, call.number("segment", 0, kAnyNumber, std::nullopt));
     MR_CO_TRY(const std::int64_t offset, call.number("offset", 0, kAnyNumber, std::nullopt));
     MR_CO_TRY(const bool decodes, flag_in(call, "decode"));

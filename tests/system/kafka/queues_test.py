@@ -119,7 +119,10 @@ class HttpTest(WorkersCase):
             if (changed := good[:at] + text + good[at + dice.randrange(3) :]) != good:
                 reply = self.rest.ask("settleRecords", {"accept": [changed]}, **GROUP)
                 self.assertTrue(reply.status == 400 or reply.body["lost"] == [changed], (changed, reply))
-        self.assertEqual(self.settle("accept", record), "done")
+        self.assertIn("field 'limit'", self.rest("takeRecords", b'{"limit": 5}', 400, **GROUP)["message"])
+        # Go writes an unused list as null.
+        body = json.dumps({"accept": [good], "release": None}).encode()
+        self.assertEqual(self.rest("settleRecords", body, **GROUP)["done"], [good])
 
     @tiers.second
     def test_a_recreated_topic_needs_a_reset(self) -> None:

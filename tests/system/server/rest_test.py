@@ -88,10 +88,20 @@ class OperationsTest(RestCase):
 
     def check_the_file(self):
         self.assertEqual(self.rest("getOpenApi"), OPENAPI.read_text())
-        routes = re.findall(r'\{"([A-Z]+)", "(/\S+)", \w+\}', Path(OPENAPI.parent, "routes.cc").read_text())
+        table = re.sub(r'"\s+"', "", Path(OPENAPI.parent, "routes.cc").read_text())
+        rows = re.findall(r'\{"([A-Z]+)", "(/\S+)", \w+(?:,\s+"([^"]*)")?(?:,\s+"([^"]*)")?', table)
+        routes = [row[:2] for row in rows]
         pages = self.rest.send("GET", "/nothing").body.decode().partition("served here:")[2].split()
         described = {(each.method, each.path): name for name, each in OPERATIONS.items()}
         self.assertCountEqual(routes + [("GET", page) for page in pages], described)
+        for method, path, parameters, fields in rows:
+            definition = OPERATIONS[described[method, path]].definition
+            if not path.startswith("/registry/"):
+                names = [each["name"] for each in definition.get("parameters", ()) if each["in"] == "query"]
+                self.assertCountEqual(parameters.split(), names, path)
+            if fields:
+                schema = definition["requestBody"]["content"]["application/json"]["schema"]
+                self.assertCountEqual(fields.split(), schema["properties"], path)
         for page in pages:
             self.rest(described["GET", page])
         self.assertLessEqual({"user": None, "security": False}.items(), self.rest("whoAmI").items())
@@ -428,6 +438,31 @@ class RefusalsTest(RestCase):
             self.assertEqual(reply.headers["X-Content-Type-Options"], "nosniff")
             self.assertNotIn("access-control", str(reply.headers).lower())
 
+    def check_that_nothing_is_ignored(self):
+        rest, days = self.rest, {"type": "LIMITED_DAYS"}
+        for fields, cause in (
+            ({"retentionpolicy": days | {"value": 1}}, "field 'retentionpolicy'"),
+            ({"retentionPolicy": days | {"value": 1, "max": 2}}, "field 'max'"),
+            ({"retentionPolicy": days | {"timeBasedRetention": {"day": 30, "hours": 1}}}, "field 'day'"),
+            ({"scalingPolicy": FIXED | {"maxSegments": 2}}, "field 'maxSegments'"),
+            ({"scopeName": "other"}, "scopeName differs"),
+        ):
+            self.assertIn(cause, self.refusal(400, "updateStream", {"scalingPolicy": FIXED} | fields, **ORDERS))
+        self.assertIn("field 'dry_run'", self.refusal(400, "truncateStream", {"at": "tail", "dry_run": 1}, **ORDERS))
+        self.assertIn(
+            "no parameter 'dry_run'", self.refusal(400, "truncateStream", {"at": "tail"}, dry_run=1, **ORDERS)
+        )
+        self.assertIn("field 'force'", self.refusal(400, "deleteStream", {"force": True}, **ORDERS))
+        self.assertIn("'at' occurs twice", self.refusal(400, "truncateStream", b'{"at":"","at":"tail"}', **ORDERS))
+        for query in ({"filter_type": "tags", "filter_value": "a"}, {"filter_type": "tag"}, {"filter_value": "a"}):
+            self.assertIn("filter_type", self.refusal(400, "listStreams", scope="shop", **query))
+
+        kept = {"type": "time", "keep_at_least_ms": 8.64e7, "keep_at_most_bytes": None}
+        rest("updatePolicies", json.dumps({"retention": kept, "unused": None}).encode(), **ORDERS)
+        copy = rest("getStream", **ORDERS) | {"tags": ["a:b"]}
+        self.assertEqual((rest("updateStream", copy, **ORDERS), copy["retentionPolicy"]["value"]), (copy, 1))
+        self.assertEqual(rest.send("GET", "/registry/shop/subjects?lookupDeletedSchema=false").status, 200)
+
     def test_bad_input(self):
         self.start()
         rest = self.rest
@@ -447,6 +482,7 @@ class RefusalsTest(RestCase):
             ({"streamName": "x", "scalingPolicy": FIXED, "streamTags": ["t" * 256]}, "at most 255"),
         ):
             self.assertIn(cause, self.refusal(400, "createStream", body, scope="shop"))
+        self.check_that_nothing_is_ignored()
         self.assertIn("262144", self.refusal(413, "createScope", b" " * 262_145))
         self.assertIn("limit", self.refusal(400, "searchStreams", limit=501))
         self.refusal(400, "getScope", scope="../\xff\r\n")
