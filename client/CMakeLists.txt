@@ -3,7 +3,7 @@
 # client: the C++ client library: event writer, event reader, stream manager; public headers in include/millrace.
 millrace_library(client
   SOURCES access/connector.cc access/login.cc access/profile.cc access/tokens.cc batch/batch.cc
-    bookmark/bookmark_calls.cc bookmark/bookmark_manager.cc bytes/byte_reader.cc
+    bookmark/bookmark_calls.cc bookmark/bookmark_manager.cc bridge/drains.cc bytes/byte_reader.cc
     bytes/byte_segment.cc bytes/byte_writer.cc client.cc control/controller_client.cc control/controller_list.cc
     control/controllers.cc group/balance.cc group/bookmarking.cc
     group/calls.cc group/codec.cc group/config.cc group/duties.cc group/feed.cc

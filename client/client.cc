@@ -3,6 +3,7 @@
 // The client factory. Only this file binds the client to a real event loop with its own thread.
 #include "millrace/client.h"
 
+#include <thread>
 #include <utility>
 
 #include "client/access/connector.h"
@@ -44,25 +45,42 @@ struct ClientThread {
     AsioRuntime runtime{AsioRuntimeOptions{.disk_threads = 1, .blocking_threads = 1, .seed = std::nullopt}};
 };
 
-class ClientOnAThread final : public Client {
-public:
-    ClientOnAThread(const ClientOptions& options, std::unique_ptr<ClientThread> thread, client::Home home,
-                    std::unique_ptr<client::Connector> connector)
-        : thread_{std::move(thread)},
-          connector_{std::move(connector)},
-          core_{connector_->runtime(), home, connector_->rpc(), connector_->controllers(),
-                client::Timeouts{options.connect_timeout, options.retry_timeout}},
-          streams_{client::make_stream_manager(core_)},
-          groups_{client::make_group_manager(core_)} {
-        core_.tokens.set_policy(connector_->token_policy());
+// The part of a client that lasts until its last writer is gone too.
+struct ClientParts {
+    ClientParts(const ClientOptions& options, std::unique_ptr<ClientThread> thread_in, client::Home home,
+                std::unique_ptr<client::Connector> connector_in)
+        : thread{std::move(thread_in)},
+          connector{std::move(connector_in)},
+          core{connector->runtime(), home, connector->rpc(), connector->controllers(),
+               client::Timeouts{options.connect_timeout, options.retry_timeout}} {
+        core.tokens.set_policy(connector->token_policy());
+    }
+    ~ClientParts() { thread->stop(); }
+
+    // A callback may be the last owner, and its thread cannot join itself.
+    static void destroy(ClientParts* parts) {
+        if (parts->core.home.is_here()) return std::thread{destroy, parts}.detach();
+        delete parts;
     }
 
+    std::unique_ptr<ClientThread> thread;
+    std::unique_ptr<client::Connector> connector;
+    client::ClientCore core;
+};
+
+class ClientOnAThread final : public Client {
+public:
+    explicit ClientOnAThread(std::shared_ptr<ClientParts> parts) : parts_{std::move(parts)} { core_.owner = parts_; }
+
     ~ClientOnAThread() override {
+        if (core_.home.is_here()) {
+            spawn(core_.runtime.executor, [parts = parts_] { return parts->core.close(); });
+            return;
+        }
         (void)client::block_on<bool>(core_.home, [this]() -> Task<Result<bool>> {
             co_await core_.close();
             co_return true;
         });
-        thread_->stop();
     }
 
     StreamManager& streams() override { return *streams_; }
@@ -119,11 +137,10 @@ public:
     }
 
 private:
-    std::unique_ptr<ClientThread> thread_;
-    std::unique_ptr<client::Connector> connector_;
-    client::ClientCore core_;
-    std::unique_ptr<StreamManager> streams_;
-    std::unique_ptr<GroupManager> groups_;
+    const std::shared_ptr<ClientParts> parts_;
+    client::ClientCore& core_ = parts_->core;
+    std::unique_ptr<StreamManager> streams_ = client::make_stream_manager(core_);
+    std::unique_ptr<GroupManager> groups_ = client::make_group_manager(core_);
     std::unique_ptr<TableManager> tables_ = client::table::make_table_manager(core_);
     std::unique_ptr<BookmarkManager> bookmarks_ = client::make_bookmark_manager(core_);
 };
@@ -149,8 +166,9 @@ Result<std::unique_ptr<Client>> Client::create(ClientOptions options) {
         thread->stop();
         return std::move(connector).error();
     }
-    return std::unique_ptr<Client>{
-        std::make_unique<ClientOnAThread>(options, std::move(thread), home, std::move(*connector))};
+    std::shared_ptr<ClientParts> parts{new ClientParts{options, std::move(thread), home, std::move(*connector)},
+                                       ClientParts::destroy};
+    return std::unique_ptr<Client>{std::make_unique<ClientOnAThread>(std::move(parts))};
 }
 
 }  // namespace millrace

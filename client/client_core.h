@@ -12,6 +12,7 @@
 
 #include "client/access/tokens.h"
 #include "client/bridge/blocking_call.h"
+#include "client/bridge/drains.h"
 #include "client/control/controller_client.h"
 #include "client/segment/append_pool.h"
 #include "client/segment/retry.h"
@@ -51,6 +52,8 @@ public:
     }
 
     Task<void> close() {
+        // A writer that has run out of time may still be calling the controller, and the gate would wait for that.
+        if (!co_await drains.finish_all()) co_await controller.close();
         gate.shut();
         co_await pool.close();
         co_await appends.close();
@@ -74,6 +77,9 @@ public:
     TopicAnswers topic_answers;
     // Tracks background work that outlives its owner.
     Gate gate;
+    Drains drains{runtime.clock, home, gate, timeouts.connect};
+    // Owns this object and its thread, if it belongs to a Client. A writer shares it, and so may outlive that Client.
+    std::weak_ptr<void> owner;
 };
 
 }  // namespace millrace::client

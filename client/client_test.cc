@@ -2,6 +2,7 @@
 //
 // Tests the public API on a real event loop and real sockets: blocking calls, callbacks, memory and time limits, and
 // the errors for a wrong address or option.
+#include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <atomic>
@@ -14,14 +15,28 @@
 #include "client/testing/oversized_event.h"
 #include "client/writer/event_writer.h"
 #include "common/runtime/asio/asio_runtime.h"
+#include "common/telemetry/log.h"
 #include "millrace/client.h"
 
 namespace millrace::client::testing {
 namespace {
 
 using namespace std::chrono_literals;
+using ::testing::AllOf, ::testing::Each, ::testing::ElementsAre, ::testing::HasSubstr, ::testing::IsEmpty,
+    ::testing::SizeIs;
 
 const StreamName kStream{"scope", "stream"};
+
+// Collects the log's errors. Read them only after a call that waits for the client's thread.
+struct ErrorLines {
+    ErrorLines() {
+        log_line::set_log_observer([this](log_line::Level level, std::string_view line) {
+            if (level == log_line::Level::kError) lines.emplace_back(line);
+        });
+    }
+    ~ErrorLines() { log_line::set_log_observer({}); }
+    mutable std::vector<std::string> lines;
+};
 
 class ClientTest : public ::testing::Test {
 protected:
@@ -55,6 +70,11 @@ protected:
         on_loop([this, work]() -> Task<Result<void>> {
             work(*cluster_);
             co_return ok();
+        });
+    }
+    void withhold_acknowledgements() {
+        with_cluster([](FakeCluster& cluster) {
+            cluster.on_append = [](const FakeSegment&, const wire::Append&) { return AppendFate::kStoreSilently; };
         });
     }
     std::unique_ptr<EventWriter> writer(WriterOptions options = {}) {
@@ -203,7 +223,7 @@ TEST_F(ClientTest, TellsOfAFlushWithoutWaiting) {
         cluster.release();
     });
     while (flushed < 1) std::this_thread::yield();
-    // The writer is destroyed before its flush completes.
+    // The writer is abandoned before its flush completes.
     with_cluster([](FakeCluster& cluster) {
         cluster.on_append = [](const FakeSegment&, const wire::Append&) { return AppendFate::kStoreSilently; };
     });
@@ -212,6 +232,7 @@ TEST_F(ClientTest, TellsOfAFlushWithoutWaiting) {
         EXPECT_TRUE(!outcome.ok() && outcome.error().is(ErrorCode::kClosed));
         ++flushed;
     });
+    writer->abandon();
     writer.reset();
     while (flushed < 2) std::this_thread::yield();
 }
@@ -252,24 +273,67 @@ TEST_F(ClientTest, AnswersEachWriteFromACallbackWithOneAppend) {
     with_cluster([](FakeCluster& cluster) { EXPECT_EQ(cluster.appends, 200u); });
 }
 
-TEST_F(ClientTest, LetsGoOfAWriterWithEventsOutstanding) {
-    std::atomic<int> failed = 0;
-    with_cluster([](FakeCluster& cluster) {
-        cluster.on_append = [](const FakeSegment&, const wire::Append&) { return AppendFate::kStoreSilently; };
-    });
+TEST_F(ClientTest, AWriterThatLeavesItsScopeStoresItsEvents) {
+    const ErrorLines errors;
     {
         auto writer = this->writer();
-        for (int i = 0; i < 100; ++i) {
-            ASSERT_TRUE(writer->write("key", "x", [&](const Result<void>& s) { failed += !s.ok(); }).ok());
-        }
+        for (int i = 0; i < 1000; ++i) ASSERT_TRUE(writer->write("key", "key#" + std::to_string(i)).ok());
     }
+    with_cluster([](FakeCluster& cluster) { EXPECT_EQ(check_stored(cluster, {{"key", 1000}}), ""); });
+    EXPECT_THAT(errors.lines, IsEmpty());
+}
+
+TEST_F(ClientTest, AbandonFailsTheOutstandingEventsAtOnce) {
+    const ErrorLines errors;
+    std::atomic<int> failed = 0;
+    withhold_acknowledgements();
+    auto writer = this->writer();
+    for (int i = 0; i < 100; ++i) {
+        ASSERT_TRUE(writer->write("key", "x", [&](const Result<void>& s) { failed += !s.ok(); }).ok());
+    }
+    writer->abandon();
     EXPECT_EQ(failed, 100);
+    EXPECT_TRUE(writer->write("key", "x").error().is(ErrorCode::kClosed));
+    writer.reset();
+    EXPECT_THAT(errors.lines, IsEmpty());
+}
+
+TEST_F(ClientTest, ADestructorReportsAFailureThatNoCallHasReturned) {
+    const ErrorLines errors;
+    auto unaware = writer();
+    auto aware = writer();
+    with_cluster([](FakeCluster& cluster) { cluster.seal_stream(); });
+    ASSERT_TRUE(unaware->write("key", "x").ok() && aware->write("key", "x").ok());
+    EXPECT_FALSE(aware->flush().ok());
+    aware.reset();
+    unaware.reset();
+    EXPECT_THAT(errors.lines, ElementsAre(AllOf(HasSubstr("events=1"), HasSubstr("is sealed"))));
 }
 
 class ClientWithShortTimeoutTest : public ClientTest {
 protected:
     ClientWithShortTimeoutTest() { connect_timeout_ = 300ms; }
 };
+
+TEST_F(ClientWithShortTimeoutTest, ManyDestructorsShareOneTimeoutAndReportTheirLosses) {
+    const ErrorLines errors;
+    withhold_acknowledgements();
+    std::vector<std::unique_ptr<EventWriter>> writers(40);
+    for (auto& one : writers) one = writer();
+    for (const auto& one : writers) ASSERT_TRUE(one->write("key", "x").ok());
+    const MonotonicTime begin = core_->runtime.clock.now();
+    writers.clear();
+    const auto spent = core_->runtime.clock.now() - begin;
+    EXPECT_GE(spent, connect_timeout_);
+    EXPECT_LT(spent, 20 * connect_timeout_);
+    EXPECT_THAT(errors.lines, AllOf(SizeIs(40), Each(AllOf(HasSubstr("scope/stream"), HasSubstr("events=1")))));
+
+    // A later write gets a time of its own.
+    auto later = writer();
+    ASSERT_TRUE(later->write("key", "x").ok());
+    later.reset();
+    EXPECT_GE(core_->runtime.clock.now() - begin, spent + connect_timeout_);
+}
 
 TEST_F(ClientWithShortTimeoutTest, HearsFromCloseThatEventsAreLost) {
     with_cluster([](FakeCluster& cluster) { cluster.refuse_connections = true; });
@@ -304,6 +368,17 @@ TEST_F(ClientTest, MayDestroyAWriterInItsCallback) {
                             })
                     .ok());
     while (!gone) std::this_thread::yield();
+}
+
+TEST_F(ClientTest, ClosesOnlyAfterTheFlushOfAWriterThatACallbackHasDestroyed) {
+    auto writer = this->writer();
+    on_loop([&]() -> Task<Result<void>> {
+        for (int i = 0; i < 100; ++i) EXPECT_TRUE(writer->write("key", "key#" + std::to_string(i)).ok());
+        writer.reset();
+        co_await core_->close();
+        EXPECT_EQ(check_stored(*cluster_, {{"key", 100}}), "");
+        co_return ok();
+    });
 }
 
 TEST_F(ClientTest, WakesAReaderThatWaitsForTheNextEvent) {

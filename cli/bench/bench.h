@@ -88,8 +88,12 @@ int print_interval(const CommandLine& line, double seconds, const Histogram& lat
 // A client with as many writers for each stream as --writers requests.
 struct BenchWriters {
     std::unique_ptr<Client> client;
-    std::vector<std::unique_ptr<EventWriter>> writers;  // destroyed before the client
-    ~BenchWriters() { writers.clear(); }
+    std::vector<std::unique_ptr<EventWriter>> writers;
+    // A run that has failed does not wait for its events.
+    void abandon() {
+        for (const auto& writer : writers) writer->abandon();
+    }
+    ~BenchWriters() { abandon(); }
 };
 // On failure, prints the reason and returns an exit code.
 int open_writers(const CommandLine& line, const BenchArguments& arguments, BenchWriters& writers);

@@ -173,11 +173,11 @@ int bench_latency(const CommandLine& line, const BenchArguments& arguments) {
     // Close the writers first, because their callbacks point into `run`.
     for (const auto& writer : writers.writers) {
         if (auto closed = writer->close(); !closed && result) {
-            writers.writers.clear();
+            writers.abandon();
             return fail(line, closed.error());
         }
     }
-    writers.writers.clear();
+    writers.abandon();
     if (!result) return fail(line, result.error());
     report.latency_ns = run.take();
     return print_report(line, report);

@@ -79,7 +79,7 @@ WriteReport write_directly(const CommandLine& line, WriteRun& run, std::unique_p
     const auto result = run.write_all_events();
     // Events written before a failure still reach the stream, so the report must wait for them.
     const auto settled = run.settle();
-    writer.reset();  // the counts are final from here on
+    writer->abandon();  // the counts are final from here on
 
     int code = kDone;
     if (!result) code = fail(line, result.error());

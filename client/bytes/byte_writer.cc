@@ -4,16 +4,16 @@
 #include <algorithm>
 #include <utility>
 
-#include "client/bridge/home_object.h"
 #include "client/bytes/byte_segment.h"
 #include "client/bytes/byte_streams.h"
 #include "client/streams/stream_admin.h"
+#include "common/telemetry/log.h"
 
 namespace millrace::client {
 namespace {
 
 // The part of a byte writer that both threads use.
-struct ByteSender {
+struct ByteSender final : Drain {
     static constexpr std::size_t kBlockBytes = 4 * 1024 * 1024;
 
     ByteSender(ClientCore& client, const StreamName& stream) : segment{client, stream} {}
@@ -21,9 +21,11 @@ struct ByteSender {
     // Returns nothing when the sender must stop.
     Bytes take_block(const Result<void>& previous) {
         const MutexLock lock{mutex};
-        if (!previous) failure = previous.error();
+        if (!previous && !failure) failure = previous.error();
+        if (previous) unstored_bytes = queued.size();
         sending = !failure && !queued.empty();
         progress.notify_all();
+        settled.notify_all();
         return sending ? Bytes{std::exchange(queued, {})} : Bytes{};
     }
 
@@ -35,25 +37,63 @@ struct ByteSender {
         }
     }
 
-    Task<void> close() {
+    bool is_settled() {
+        const MutexLock lock{mutex};
+        return !sending || failure;
+    }
+
+    Task<void> flush() override {
+        while (!is_settled()) co_await settled.wait();
+    }
+
+    void give_up() override {
+        const MutexLock lock{mutex};
+        if (unstored_bytes > 0 && !std::exchange(is_loss_known, true)) {
+            MR_LOG_ERROR("a byte writer has ended with unacknowledged bytes, which may be lost",
+                         {"stream", segment.stream().to_string()}, {"bytes", unstored_bytes},
+                         {"cause", failure ? failure->detail() : "no acknowledgement came within connect_timeout"},
+                         {"advice", "call flush(), which waits longer and returns the outcome"});
+        }
+        refuse();
+        settled.notify_all();
+    }
+
+    void refuse() MR_REQUIRES(mutex) {
+        if (!failure) failure.emplace(ErrorCode::kClosed, "the writer is closed");
+        progress.notify_all();
+    }
+
+    // Returns the failure to the program.
+    Result<void> outcome() MR_REQUIRES(mutex) {
+        if (!failure) return ok();
+        is_loss_known = true;
+        return *failure;
+    }
+
+    Task<void> stop() override {
         co_await segment.close();
         co_await gate.close();
     }
 
     ByteSegment segment;
     Gate gate;
+    Signal settled;
     Mutex mutex;
     Condition progress;
     ByteBuffer queued MR_GUARDED_BY(mutex);
     bool sending MR_GUARDED_BY(mutex) = false;
     std::optional<Error> failure MR_GUARDED_BY(mutex);
+    std::size_t unstored_bytes MR_GUARDED_BY(mutex) = 0;  // queued or in flight
+    bool is_loss_known MR_GUARDED_BY(mutex) = false;
 };
 
 class BlockingByteWriter final : public ByteWriter {
 public:
     BlockingByteWriter(ClientCore& client, const StreamName& stream)
-        : client_{client}, stream_{stream}, sender_{std::make_shared<ByteSender>(client, stream)} {}
-    ~BlockingByteWriter() override { close_at_home(client_, sender_); }
+        : client_{client}, stream_{stream}, sender_{std::make_shared<ByteSender>(client, stream)} {
+        client_.drains.add(sender_);
+    }
+    ~BlockingByteWriter() override { client_.drains.finish(sender_); }
 
     Result<void> open() {
         const auto streams = make_stream_manager(client_);
@@ -87,20 +127,29 @@ public:
                 continue;
             }
             sender.queued.append(as_bytes(part));
+            sender.unstored_bytes += part.size();
             if (!sender.sending) start_sending();
             sender.sending = true;
             offset_ += static_cast<std::int64_t>(part.size());
             bytes.remove_prefix(part.size());
         }
-        return sender.failure ? Result<void>{*sender.failure} : ok();
+        client_.drains.note_write(sender);
+        return sender.outcome();
     }
 
     Result<void> flush() override {
         MR_TRY_VOID(check_thread());
         ByteSender& sender = *sender_;
         const MutexLock lock{sender.mutex};
-        while (sender.sending) sender.progress.wait(sender.mutex);
-        return sender.failure ? Result<void>{*sender.failure} : ok();
+        while (sender.sending && !sender.failure) sender.progress.wait(sender.mutex);
+        return sender.unstored_bytes > 0 ? sender.outcome() : ok();
+    }
+
+    void abandon() override {
+        ByteSender& sender = *sender_;
+        const MutexLock lock{sender.mutex};
+        sender.is_loss_known = true;
+        sender.refuse();
     }
 
     std::int64_t offset() const override { return offset_; }
@@ -142,6 +191,7 @@ private:
     }
 
     ClientCore& client_;
+    const std::shared_ptr<void> client_owner_ = client_.owner.lock();
     const StreamName stream_;
     const std::shared_ptr<ByteSender> sender_;
     std::int64_t offset_ = 0;

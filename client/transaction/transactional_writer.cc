@@ -9,11 +9,22 @@ namespace millrace::client {
 
 namespace {
 
+// Another process may resume the transaction and commit it, so its events need the same flush as any writer's.
+class TransactionDrain final : public EventDrain {
+public:
+    explicit TransactionDrain(std::shared_ptr<TransactionCore> transaction)
+        : EventDrain{transaction->events()}, transaction_{std::move(transaction)} {}
+
+    Task<void> stop() override { return transaction_->close(); }
+
+private:
+    const std::shared_ptr<TransactionCore> transaction_;
+};
+
 class TransactionFace final : public Transaction {
 public:
     TransactionFace(ClientCore& client, std::shared_ptr<TransactionCore> core)
-        : client_{client}, core_{std::move(core)}, events_{wrap_writer(client, core_->events())} {}
-    ~TransactionFace() override { close_at_home(client_, core_); }
+        : client_{client}, core_{std::move(core)} {}
 
     std::shared_ptr<TransactionCore> core_in(const ClientCore& client) const {
         return &client == &client_ ? core_ : nullptr;
@@ -27,6 +38,7 @@ public:
             client_.home, [&] { return core_->wait_until_visible(end_of_timeout(client_.runtime.clock, timeout)); });
     }
     Result<void> abort() override {
+        drain_->is_loss_known = true;
         return block_on<void>(client_.home, [&] { return core_->abort(); });
     }
     Result<TransactionStatus> status() override {
@@ -35,12 +47,15 @@ public:
 
 private:
     Result<void> commit_at(std::optional<std::int64_t> time) override {
+        drain_->is_loss_known = true;
         return block_on<void>(client_.home, [&] { return core_->commit(time); });
     }
 
     ClientCore& client_;
+    const std::shared_ptr<void> client_owner_ = client_.owner.lock();
     const std::shared_ptr<TransactionCore> core_;
-    const std::unique_ptr<EventWriter> events_;
+    const std::shared_ptr<EventDrain> drain_ = std::make_shared<TransactionDrain>(core_);
+    const std::unique_ptr<EventWriter> events_ = wrap_writer(client_, drain_);
 };
 
 class TransactionalWriterFace final : public TransactionalWriter {
@@ -65,6 +80,7 @@ private:
     }
 
     ClientCore& client_;
+    const std::shared_ptr<void> client_owner_ = client_.owner.lock();
     const std::shared_ptr<TransactionalWriterCore> core_;
 };
 

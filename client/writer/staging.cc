@@ -188,7 +188,7 @@ std::optional<Error> Staging::failure() {
 
 Staging::Totals Staging::totals() {
     const MutexLock lock{mutex_};
-    return {acknowledged_events_, outstanding_bytes_};
+    return {acknowledged_events_, outstanding_bytes_, failed_events_};
 }
 
 std::vector<SegmentId> Staging::take_woken() {
@@ -240,7 +240,7 @@ Staging::Waiters Staging::settle_locking(Blocks& blocks, bool acknowledged) {
     bool ends_generation = false;
     for (BlockPtr& block : blocks) {
         outstanding_bytes_ -= block->memory_bytes();
-        if (acknowledged) acknowledged_events_ += block->events();
+        (acknowledged ? acknowledged_events_ : failed_events_) += block->events();
         const auto generation = unsettled_.find(block->generation);
         MR_CHECK(generation != unsettled_.end() && generation->second >= block->events());
         generation->second -= block->events();

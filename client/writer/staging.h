@@ -60,6 +60,7 @@ public:
     struct Totals {
         std::uint64_t acknowledged_events = 0;
         std::uint64_t outstanding_bytes = 0;
+        std::uint64_t failed_events = 0;
     };
     Totals totals();
 
@@ -155,6 +156,7 @@ private:
 
     std::uint64_t outstanding_bytes_ MR_GUARDED_BY(mutex_) = 0;
     std::uint64_t acknowledged_events_ MR_GUARDED_BY(mutex_) = 0;
+    std::uint64_t failed_events_ MR_GUARDED_BY(mutex_) = 0;
     // The number of unsettled events in each generation. A flush starts a new generation.
     std::map<std::uint64_t, std::uint64_t> unsettled_ MR_GUARDED_BY(mutex_);
     std::uint64_t generation_ MR_GUARDED_BY(mutex_) = 1;

@@ -259,15 +259,18 @@ Task<Result<void>> WriterCore::flush(std::uint64_t flush) {
     co_return ok();
 }
 
+void WriterCore::abandon() {
+    if (stopping_) return;
+    const Error closed{ErrorCode::kClosed, "the writer is closed"};
+    // Refuse new writes first, so that only the events outstanding now are lost.
+    staging_.refuse(closed);
+    if (staging_.totals().outstanding_bytes > 0) staging_.fail(closed);
+    end(closed);
+}
+
 Task<void> WriterCore::stop() {
     gate_.shut();
-    if (!stopping_) {
-        const Error closed{ErrorCode::kClosed, "the writer is closed"};
-        // Refuse new writes first, so that only the events outstanding now are lost.
-        staging_.refuse(closed);
-        if (staging_.totals().outstanding_bytes > 0) staging_.fail(closed);
-        end(closed);
-    }
+    abandon();
     co_await gate_.close();
     settled_.notify_all();
     const Permits::Permit last = co_await one_note_.take();

@@ -39,6 +39,7 @@ public:
                const std::vector<SegmentRange>& parents, std::string transaction, bool connected_before);
     ~WriterCore();
 
+    const StreamName& stream() const { return stream_; }
     bool connected_before() const { return connected_before_; }
 
     // Any thread. On the executor's own thread, it sends immediately and never waits.
@@ -61,7 +62,9 @@ public:
     Task<Result<void>> flush(std::uint64_t flush);
     // See EventWriter::note_time().
     Task<Result<void>> note_time(std::int64_t time);
-    // Stops the writer. Unacknowledged events fail with kClosed.
+    // Refuses further writes. Unacknowledged events fail with kClosed.
+    void abandon();
+    // Abandons the writer, and ends its background work.
     Task<void> stop();
     // Fails every outstanding event and all later calls.
     void fail(Error error);

@@ -4,8 +4,8 @@
 millrace_library(local_cluster SOURCES local_cluster.cc
   USES controller port store metadata_embedded keyvalue_rocksdb rpc_grpc runtime_asio runtime base)
 millrace_test(endtoend
-  SOURCES batch_test.cc byte_stream_test.cc controller_protocol_test.cc endtoend_test.cc records_test.cc
-    synchronizer_test.cc
+  SOURCES batch_test.cc byte_stream_test.cc controller_protocol_test.cc destructors_test.cc endtoend_test.cc
+    records_test.cc synchronizer_test.cc
   USES client client_testing proto local_cluster LABELS system SANITIZER none)
 millrace_test(table_client SOURCES table_client_test.cc USES client local_cluster LABELS system SANITIZER none)
 add_subdirectory(sim)

@@ -65,6 +65,15 @@ TEST_F(ByteStreams, SurviveARestartAndCloseWithoutAServer) {
     EXPECT_EQ(read(6), "during");
     cluster_.stop();
     ASSERT_TRUE(writer_->write("abandoned"));
+    writer_->abandon();
+    EXPECT_TRUE(fails(writer_->flush(), ErrorCode::kClosed));
+}
+
+TEST_F(ByteStreams, GetTheBytesOfAWriterThatIsDestroyed) {
+    const std::string bytes(5'000'000, 'x');
+    ASSERT_TRUE(writer_->write(bytes));
+    writer_.reset();
+    EXPECT_EQ(reader_->bounds()->tail, std::ssize(bytes));
 }
 
 TEST_F(ByteStreams, GiveUpAfterTheRetryTimeout) {

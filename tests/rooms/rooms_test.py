@@ -92,6 +92,7 @@ OUTSIDE = [
             "common/runtime/asio/",
             "common/rpc/grpc/",
             "client/bridge/",
+            "client/client.cc",
             "cli/",
             "server/os/",
             # The first needs the process id. The second appends to a file that several processes share.
@@ -137,7 +138,7 @@ CALLS = [
     ),
     (
         r"\bstd::j?thread\b(?!::id)|\bstd::async\b|\bpthread_create\b",
-        ("common/runtime/asio/", "common/rpc/grpc/poller", "cli/bench/bench_limits.cc"),
+        ("common/runtime/asio/", "common/rpc/grpc/poller", "client/client.cc", "cli/bench/bench_limits.cc"),
     ),
     (r"\bstd::(random_device|mt19937|default_random_engine)|\bs?rand\(", ("common/runtime/asio/",)),
     (

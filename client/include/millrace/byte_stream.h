@@ -25,7 +25,7 @@ struct ByteBounds {
 // Appends bytes exactly once and in order, also across reconnects. Only one thread may use it at a time.
 class ByteWriter {
 public:
-    // Abandons bytes that are not durable yet. Call flush() first to keep them.
+    // Flushes for a limited time, like ~EventWriter(). Only flush() returns the outcome.
     virtual ~ByteWriter() = default;
 
     // Copies the bytes and sends them in the background. Blocks while 4 MiB wait to be sent. A write is not atomic:
@@ -43,6 +43,9 @@ public:
     virtual Result<void> truncate(std::int64_t offset) = 0;
     // Flushes, then seals the stream, so that readers reach kEndOfStream.
     virtual Result<void> seal() = 0;
+
+    // Sends no further bytes, and makes later writes fail with kClosed. The destructor then does not wait.
+    virtual void abandon() {}
 };
 
 // Starts at the head and reads up to 2 MiB ahead. Only one thread may use it at a time.

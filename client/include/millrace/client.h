@@ -46,7 +46,8 @@ public:
     // Checks the options and reads the TLS files (kInvalidArgument); connects only when first used.
     static Result<std::unique_ptr<Client>> create(ClientOptions options);
 
-    // Destroy all writers, transactions, readers and synchronizers first.
+    // Ends the writers and transactions that still exist, as their destructors would; later calls on them fail. Destroy
+    // all other objects of this client first.
     virtual ~Client() = default;
 
     virtual StreamManager& streams() = 0;

@@ -37,12 +37,15 @@ public:
     //   kSealed       the stream was sealed before the event was stored
     //   kNotFound     the stream is gone
     //   kTruncated    the stream was truncated past the event before the writer learned whether it was stored
+    //   kTooLarge     the stream became a topic before the event, which has over 8 MiB, was stored
     //   kUnavailable  the segment store or the controller stayed unreachable for the timeout in ClientOptions
-    //   kClosed       the writer was closed or destroyed before the event was acknowledged
+    //   kClosed       the writer was abandoned, or its destructor ran out of time
     // or any other error that made the writer fail. After an error the writer accepts no more events: create a new one.
     using Acknowledged = std::function<void(const Result<void>&)>;
 
-    // Abandons unacknowledged events. Call close() first to keep them.
+    // Flushes for up to ClientOptions::connect_timeout, and logs an error on stderr if events may be lost. Writers that
+    // are destroyed one after another share that time. In a callback it returns at once, and the client's destructor
+    // waits instead. Only close() returns the outcome.
     virtual ~EventWriter() = default;
 
     // Copies the event and queues it. Blocks while unacknowledged events fill memory_bytes, except when called from an
@@ -95,6 +98,10 @@ public:
                                       [[maybe_unused]] Acknowledged acknowledged = {}) {
         return Error{ErrorCode::kUnsupported, "this writer does not implement write_record()"};
     }
+
+    // Rejects further writes, and fails the unacknowledged events without waiting for the server. They may be stored
+    // all the same. Their callbacks have run when this returns, unless a callback calls it.
+    virtual void abandon() {}
 };
 
 }  // namespace millrace

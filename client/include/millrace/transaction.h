@@ -52,8 +52,8 @@ struct TransactionOptions {
 // with kNotFound if the server does not know the transaction. The server remembers a finished one for a day.
 class Transaction {
 public:
-    // Stops the pings and abandons unflushed events. An open transaction stays open until its lease expires, so another
-    // process can resume it.
+    // Flushes for a limited time, like ~EventWriter(), and stops the pings. It never commits: an open transaction stays
+    // open until its lease expires, so another process can resume it.
     virtual ~Transaction() = default;
 
     virtual TransactionId id() const = 0;
@@ -83,7 +83,7 @@ private:
 };
 
 // Any number of transactions may be open at once; they share the client's connections. A transaction may outlive its
-// writer, but not the client.
+// writer.
 class TransactionalWriter {
 public:
     virtual ~TransactionalWriter() = default;
