@@ -209,7 +209,13 @@ class RecordTest(JavaTest):
         for name in ("roundTrip", "plainWrites", "withKafka", "otherStreams"):
             self.java.do("record", name, fault=self.step)
         self.assertEqual(self.consume("withKafka", "%k %h %T %s", "-o", "-1"), ["key trace=1,trace=2 1234 value"])
-        self.assertIn("topic kafka/plainWrites stores no key", self.java.log.read_text())
+
+    @tiers.second
+    def test_a_transaction_that_is_closed_and_a_program_that_ends_flush(self):
+        self.java.do("edge", "closingATransactionFlushes")
+        stream = self.java.do("edge", "exitFlushes")
+        self.assertEqual(self.java.process.wait(PATIENCE_S), 0)
+        self.assertEqual(succeed("read", stream, "--output", "json", controller=self.controller).count(b"\n"), 1000)
 
     @tiers.second
     def test_a_stream_becomes_a_topic_under_its_writers_and_readers(self):

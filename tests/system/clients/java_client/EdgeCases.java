@@ -110,7 +110,6 @@ final class EdgeCases {
         MillraceClient waiting = MillraceClient.create(options);
         MillraceClient quick = MillraceClient.create(options);
         List<EventWriter> writers = List.of(waiting.writer(stream), waiting.writer(stream), quick.writer(stream));
-        Transaction transaction = quick.beginTransaction(stream, Duration.ofMinutes(1));
         Driver.fault("freeze");
         MillraceException late =
                 refused(Code.UNAVAILABLE, () -> fill(writers.get(0), 5).close(Duration.ofMillis(50)));
@@ -126,10 +125,26 @@ final class EdgeCases {
         }
         refused(Code.CLOSED, flushed::join);
 
-        // The client waits neither for an abandoned writer nor for a transaction.
+        // The client does not wait for an abandoned writer.
         fill(writers.get(2), 5).abandon();
-        fill(transaction.events(), 3);
-        equal(3L, quick.close(Duration.ofDays(365)));
+        equal(0L, quick.close(Duration.ofDays(365)));
         Driver.fault("thaw");
+    }
+
+    void closingATransactionFlushes() {
+        Transaction first = client.beginTransaction(stream, Duration.ofMinutes(1));
+        fill(first.events(), 1000);
+        first.close();
+        Transaction resumed = client.resumeTransaction(stream, first.id(), Duration.ofMinutes(1));
+        resumed.commit();
+        check(resumed.awaitVisible(Driver.PATIENCE), "the commit ends");
+        equal(1000, stored());
+    }
+
+    /** The test counts the events after the program has ended. */
+    void exitFlushes() {
+        System.out.println("ok " + stream);
+        fill(client.writer(stream), 1000);
+        System.exit(0);
     }
 }

@@ -22,6 +22,11 @@ final class Core {
         /** Takes no more work. The future completes when the earlier work is over. */
         CompletableFuture<?> begin();
 
+        /** The future completes when the events so far are settled. The drain goes on taking work. */
+        default CompletableFuture<?> flush() {
+            return CompletableFuture.completedFuture(null);
+        }
+
         /** Stops at once. */
         void abandon();
 
@@ -130,6 +135,17 @@ final class Core {
     /** Any thread. */
     synchronized void removeDrain(Drain drain) {
         drains.remove(drain);
+    }
+
+    /** Waits for the open writers, and returns the number of their events that have no acknowledgement. */
+    long flush(Duration timeout) {
+        List<Drain> all;
+        synchronized (this) {
+            all = List.copyOf(drains);
+        }
+        Loop.outwait(
+                CompletableFuture.allOf(all.stream().map(Drain::flush).toArray(CompletableFuture<?>[]::new)), timeout);
+        return all.stream().mapToLong(Drain::unacknowledgedEvents).sum();
     }
 
     /** Lets the drains finish, closes, and returns the number of events that failed meanwhile. */

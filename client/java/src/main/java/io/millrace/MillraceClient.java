@@ -21,6 +21,8 @@ public final class MillraceClient implements AutoCloseable {
     private final Streams streams;
     private final Groups groups;
     private final Bookmarks bookmarks;
+    /** The client's thread is a daemon. This closes nothing, because the program's own hooks may still write. */
+    private final Thread flushAtExit;
 
     private MillraceClient(ClientOptions options) {
         core = new Core(options);
@@ -28,6 +30,12 @@ public final class MillraceClient implements AutoCloseable {
         streams = new Streams(core, segments);
         groups = new Groups(core, streams);
         bookmarks = new Bookmarks(core);
+        flushAtExit = new Thread(() -> reportLoss("the program ends", core.flush(Core.CLOSE_TIME)), "millrace-exit");
+        try {
+            Runtime.getRuntime().addShutdownHook(flushAtExit);
+        } catch (IllegalStateException exiting) {
+            // A hook of the program has made this client, and must close it.
+        }
     }
 
     /** Checks the options and reads the TLS files. The client connects when it is first used. */
@@ -116,17 +124,26 @@ public final class MillraceClient implements AutoCloseable {
 
     /**
      * Lets open writers flush, and group readers leave, for this long at most, also on an interrupted thread. Then it
-     * ends the client's thread and connections, and waiting calls fail. It does not flush transactions.
+     * ends the client's thread and connections, and waiting calls fail. It commits no transaction.
      *
      * @return the number of events that were waiting and got no acknowledgement, which the client also logs
      */
     public long close(Duration timeout) {
         long givenUp = core.close(timeout);
-        if (givenUp == 0) return 0;
-        String text = "the Millrace client was closed with " + givenUp + " unacknowledged events, which may be lost";
+        try {
+            Runtime.getRuntime().removeShutdownHook(flushAtExit);
+        } catch (IllegalStateException exiting) {
+            // The hook has begun, and finds no writer.
+        }
+        reportLoss("the Millrace client was closed", givenUp);
+        return givenUp;
+    }
+
+    static void reportLoss(String what, long events) {
+        if (events == 0) return;
+        String text = what + " with " + events + " unacknowledged events, which may be lost";
         LOG.error(text);
         // Without a provider, SLF4J discards everything.
         if (LOG instanceof NOPLogger) System.err.println(text);
-        return givenUp;
     }
 }

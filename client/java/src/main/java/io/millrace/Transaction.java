@@ -130,7 +130,7 @@ public final class Transaction implements AutoCloseable {
             resolve(failure);
         }
         committed = true;
-        close();
+        stop();
     }
 
     /** Waits until readers can see all events, and returns false after the timeout. Throws unless it is committed. */
@@ -144,7 +144,7 @@ public final class Transaction implements AutoCloseable {
 
     /** Discards the events. Repeating the call is safe. Throws if the transaction is committed. */
     public void abort() {
-        close();
+        stop();
         try {
             loop.await(() -> calls.decide("abortTransaction", id));
         } catch (MillraceException failure) {
@@ -156,11 +156,19 @@ public final class Transaction implements AutoCloseable {
     }
 
     /**
-     * Stops the pings, and abandons unflushed events. It does not abort: an open transaction can be resumed until its
-     * lease expires. So call {@link #abort} after a failure.
+     * Flushes for 5 s at most, except on the client's thread, and stops the pings. It logs an error if events may be
+     * lost. It neither commits nor aborts: an open transaction can be resumed until its lease expires. So call
+     * {@link #abort} after a failure.
      */
     @Override
     public void close() {
+        if (closed) return;
+        if (!loop.thread.inEventLoop()) Loop.outwait(events.flush(), Core.CLOSE_TIME);
+        MillraceClient.reportLoss("transaction " + id + " was closed", writer.staging.unsettledEvents());
+        stop();
+    }
+
+    private void stop() {
         closed = true;
         Future<?> ping = nextPing;
         if (ping != null) ping.cancel(false);

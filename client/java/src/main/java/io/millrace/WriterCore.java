@@ -51,8 +51,12 @@ final class WriterCore implements Core.Drain {
     @Override
     public CompletableFuture<?> begin() {
         staging.refuse(Loop.closedError());
-        // A transaction's events count only after its commit, which flushes them.
-        return transaction == null ? staging.flush() : CompletableFuture.completedFuture(null);
+        return flush();
+    }
+
+    @Override
+    public CompletableFuture<?> flush() {
+        return staging.flush();
     }
 
     @Override
