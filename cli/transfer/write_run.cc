@@ -94,7 +94,7 @@ Result<void> WriteRun::encode(std::string_view text) {
         return Error{encoded.error().code(), encoded.error().detail() + layout_advice(text, value.ok(), *encoder_)};
     }
     if (!doubt.empty() && !std::exchange(has_doubted_, true)) {
-        say(std::string{input_.noun()} + " " + std::to_string(input_.number()) + ", and perhaps later ones: " + doubt);
+        say(which() + ", and perhaps later ones: " + doubt);
     }
     if (stored_key_ == nullptr) return ok();
     MR_TRY(key_, stored_key_->of(payload_, *value));
@@ -108,23 +108,28 @@ EventWriter::Acknowledged WriteRun::note_end() {
 
 Result<void> WriteRun::send(std::optional<std::string_view> key, std::string_view payload) {
     if (record_.headers.empty())
-        return key ? writer_.write(*key, payload, note_end()) : writer_.write_unkeyed(payload, note_end());
+        return about_item(key ? writer_.write(*key, payload, note_end()) : writer_.write_unkeyed(payload, note_end()));
     record_.key = key;
     record_.value = payload;
-    return writer_.write_record(record_, note_end());
+    return about_item(writer_.write_record(record_, note_end()));
+}
+
+std::string WriteRun::which() const { return std::string{input_.noun()} + " " + std::to_string(input_.number()); }
+
+// Any other error of a write belongs to the writer, or to an earlier event.
+Result<void> WriteRun::about_item(Result<void> written) const {
+    if (written || !written.error().is(ErrorCode::kTooLarge)) return written;
+    return std::move(written).error().while_doing(which());
 }
 
 Result<void> WriteRun::write_json(std::string_view line) {
-    const auto which = [this] { return "line " + std::to_string(input_.number()); };
     Result<JsonRecord> parsed = parse_json_record(line);
     if (!parsed) return std::move(parsed).error().while_doing(which());
     EventRecord record = parsed->fields.with(parsed->value);
     if (!record.key && arguments_.has_key) record.key = arguments_.key;
     record.headers.insert(record.headers.end(), record_.headers.begin(), record_.headers.end());
     progress_.note_event(parsed->value.size());
-    Result<void> written = writer_.write_record(record, note_end());
-    if (!written && written.error().is(ErrorCode::kTooLarge)) return std::move(written).error().while_doing(which());
-    return written;
+    return about_item(writer_.write_record(record, note_end()));
 }
 
 Result<void> WriteRun::write_one(const EventInput::Item& item) {
@@ -137,7 +142,6 @@ Result<void> WriteRun::write_one(const EventInput::Item& item) {
         payload_ += text;
         payload = payload_;
     }
-    const auto which = [&] { return std::string{input_.noun()} + " " + std::to_string(number); };
     if (encoder_ != nullptr) {
         if (Result<void> encoded = encode(text); !encoded) return std::move(encoded).error().while_doing(which());
         payload = payload_;

@@ -86,6 +86,8 @@ private:
     Result<void> write_json(std::string_view line);
     // Writes the event of the current item.
     Result<void> send(std::optional<std::string_view> key, std::string_view payload);
+    std::string which() const;
+    Result<void> about_item(Result<void> written) const;
     EventWriter::Acknowledged note_end();
     Result<void> encode(std::string_view text);
     void say(const std::string& sentence);

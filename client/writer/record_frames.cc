@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <string>
 
+#include "common/wire/event.h"
 #include "common/wire/records.h"
 
 namespace millrace::client {
@@ -31,11 +32,17 @@ Result<bool> is_stored_whole(const EventRecord& record) {
                                                       "; it must count milliseconds since 1970, or be -1 for none"};
     }
     const std::size_t bytes = record_head_bytes(record) + record.value.value_or("").size();
-    if (!needs_topic(record)) return record.key && bytes <= wire::kMaxRecordFrameBytes;
-    if (bytes <= wire::kMaxRecordFrameBytes) return true;
-    return Error{ErrorCode::kTooLarge, "a record of " + std::to_string(bytes - 8) +
-                                           " bytes with its key and headers; the largest is 8388608 (8 MiB). A larger "
-                                           "event can have neither headers nor a timestamp"};
+    const bool is_plain = !record.key && !needs_topic(record);
+    if (is_plain ? record.value->size() <= wire::kMaxEventPayload : bytes <= wire::kMaxRecordFrameBytes)
+        return !is_plain;
+    return too_large_for_topic(is_plain ? record.value->size() : bytes - wire::kEventHeaderBytes);
+}
+
+Error too_large_for_topic(std::size_t bytes) {
+    return {ErrorCode::kTooLarge,
+            "an event of " + std::to_string(bytes) +
+                " bytes with its key and headers; a topic takes at most 8388608 (8 MiB), because Kafka's consumers "
+                "get no more. Split the event, or write it to a plain stream"};
 }
 
 void put_record_head(const EventRecord& record, WallTime now, ByteBuffer& out) {

@@ -20,10 +20,11 @@ Error no_topic_error(const StreamName& stream);
 
 // The bytes of the record's frame that precede the value.
 std::size_t record_head_bytes(const EventRecord& record);
-// Whether a topic stores the record whole. Otherwise it stores the value as a plain event, and the key only routes.
+// Whether a topic stores the record whole. A record that has only a value becomes a plain event.
 // Errors: kTooLarge, kInvalidArgument (the timestamp).
 Result<bool> is_stored_whole(const EventRecord& record);
-// Appends the frame without the value. REQUIRES: is_stored_whole().
+Error too_large_for_topic(std::size_t bytes);
+// Appends the frame without the value.
 void put_record_head(const EventRecord& record, WallTime now, ByteBuffer& out);
 
 }  // namespace millrace::client

@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "client/writer/record_frames.h"
 #include "client/writer/writer_core.h"
 #include "common/runtime/mutant.h"
 #include "common/wire/event.h"
@@ -130,6 +131,13 @@ Task<SegmentWriter::Ending> SegmentWriter::attempt() {
 
 Task<SegmentWriter::Ending> SegmentWriter::upload(Endpoint store, Deadline connect_by) {
     ClientCore& client = owner_.client_;
+    if (!upload_ && owner_.is_topic()) {
+        // The writer accepted the event before its stream became a topic. It takes no more, but sends the others.
+        const Error error = too_large_for_topic(large_->event_bytes() - Block::kEventHeaderBytes);
+        owner_.staging_.fail(error);
+        owner_.finish({std::exchange(large_, nullptr)}, error);
+        co_return Ending{End::kSwitch, error};
+    }
     if (!upload_)
         upload_ = std::make_unique<LargeEvent>(client.runtime, client.tokens, owner_.stream_, retry_, large_, name_,
                                                id_, ++large_events_);

@@ -101,9 +101,10 @@ Staging::Entry& Staging::add(double position, std::optional<std::string_view> ke
                              std::string_view payload, Block::Acknowledged&& acknowledged, std::uint64_t generation) {
     if (key && !routings_.empty()) {
         position = position_of(*key, position);
-        if (const EventRecord record{key, payload}; head.empty() && is_stored_whole(record).value()) {
+        // If the key makes the record too large, its segment's writer fails it.
+        if (head.empty()) {
             made_head_.clear();
-            put_record_head(record, converted_at_, made_head_);
+            put_record_head({key, payload}, converted_at_, made_head_);
             head = made_head_.view();
         }
     }

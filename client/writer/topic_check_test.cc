@@ -44,6 +44,35 @@ TEST(SharedTopicAnswer, ExpiresBecauseANewServerRepeatsSegmentNumbers) {
     }
 }
 
+TEST(LargeEventOfATopic, IsRefusedAtOnceAndTheWriterGoesOn) {
+    WriterWorld w{1, 1};
+    w.cluster.make_anew(1);
+    w.cluster.topic = "stream";
+    const auto writer = w.open().value();
+    const std::string large(8 * 1024 * 1024 + 1, 'x');
+    EXPECT_TRUE(writer->write(std::nullopt, large, {}).error().is(ErrorCode::kTooLarge));
+    EXPECT_TRUE(writer->write_record({"k", std::string_view{large}.substr(22)}, {}).error().is(ErrorCode::kTooLarge));
+    EXPECT_TRUE(writer->write(std::nullopt, "small", {}).ok());
+    EXPECT_TRUE(w.flush(*writer).ok());
+}
+
+TEST(LargeEventOfATopic, FailsAloneIfTheWriterTookItBeforeTheConversion) {
+    for (const std::size_t bytes : {8 * 1024 * 1024 - 21, 9 * 1024 * 1024}) {
+        WriterWorld w{1, 1};
+        w.scale_to(1);
+        w.cluster.topic = "stream";
+        std::vector<bool> stored;
+        const auto note = [&](const Result<void>& outcome) { stored.push_back(outcome.ok()); };
+        ASSERT_TRUE(w.writer->write(0.5, "before", note).ok());
+        ASSERT_TRUE(w.writer->write(0.5, std::string(bytes, 'x'), note, "k").ok());
+        ASSERT_TRUE(w.writer->write(0.5, "after", note).ok());
+        const Result<void> flushed = w.flush();
+        ASSERT_FALSE(flushed.ok());
+        EXPECT_TRUE(flushed.error().is(ErrorCode::kTooLarge)) << flushed.error().to_string();
+        EXPECT_EQ(stored, (std::vector{true, false, true}));
+    }
+}
+
 TEST(TopicRouting, IsKeptOnlyWhileEventsWaitForItsSegments) {
     const auto segment = [](int epoch) { return SegmentRange{SegmentId::of(epoch, StreamEpoch{epoch}), {0, 1}}; };
     Staging staging{1 << 20, 1, {segment(0)}};

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "client/writer/record_frames.h"
 #include "client/writer/topic_check.h"
 #include "common/runtime/mutant.h"
 
@@ -108,6 +109,7 @@ Result<bool> WriterCore::stage(std::optional<double> position, std::string_view 
         return Error{ErrorCode::kTooLarge, "an event of " + std::to_string(payload.size()) + " bytes; the largest is " +
                                                std::to_string(kMaxEventBytes) + " (1 GiB)"};
     }
+    if (is_topic() && record_head.empty()) MR_TRY_VOID(is_stored_whole({key, payload}));
     MR_TRY(const Staging::Written written,
            staging_.write(position, payload, std::move(acknowledged), when_full, record_head, key));
     if (!written.taken) return false;

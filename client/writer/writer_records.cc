@@ -8,8 +8,6 @@
 #include "client/writer/topic_check.h"
 #include "client/writer/writer_core.h"
 #include "common/model/routing_hash.h"
-#include "common/telemetry/log.h"
-#include "common/telemetry/rate_limit.h"
 
 namespace millrace::client {
 
@@ -21,12 +19,6 @@ Result<bool> WriterCore::write_record(const EventRecord& record, EventWriter::Ac
         position = in_topic ? record_key_position(as_bytes(*record.key)) : routing_position(*record.key);
     const Staging::WhenFull when_full = may_wait ? waiting_rule() : Staging::WhenFull::kLeave;
     MR_TRY(const bool is_whole, in_topic ? is_stored_whole(record) : Result<bool>{false});
-    if (in_topic && record.key && !is_whole) {
-        thread_local RateLimit warnings{std::chrono::minutes{1}};
-        if (warnings.line(client_.runtime.clock.now()))
-            MR_LOG_WARN("an event and its key exceed 8 MiB, so the topic stores no key",
-                        {"stream", stream_.to_string()});
-    }
     if (!is_whole) return stage(position, *record.value, std::move(acknowledged), when_full, {}, record.key);
     ByteBuffer head;
     head.reserve(record_head_bytes(record));

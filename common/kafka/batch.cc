@@ -239,6 +239,7 @@ Result<BatchSummary> check_batch(ByteView batch, Decompressor& decompressor, con
     for (Record record; walk.next(record);) {
         if (record.value) summary.value_bytes += record.value->size();
         summary.record_bytes_max = std::max(summary.record_bytes_max, record.size);
+        summary.head_bytes_max = std::max(summary.head_bytes_max, record.head_bytes());
         summary.max_timestamp = std::max(summary.max_timestamp, record.timestamp);
         if (record.timestamp != kNoTimestamp) summary.min_timestamp = std::min(summary.min_timestamp, record.timestamp);
         summary.lacks_key |= !record.key;

@@ -82,6 +82,11 @@ struct Record {
     std::optional<ByteView> value{};
     RecordHeaders headers{};
     std::size_t size = 0;  // in the expanded batch; a builder ignores it
+
+    // All but the value, as a stream client gets it: the lengths of a header then take eight bytes instead of two.
+    std::size_t head_bytes() const {
+        return size - (value ? value->size() : 0) + 6 * static_cast<std::size_t>(headers.count);
+    }
 };
 
 //     MR_TRY(RecordWalk walk, RecordWalk::open(batch, decompressor));
@@ -129,6 +134,7 @@ struct BatchSummary {
     std::int64_t max_timestamp = kNoTimestamp;  // from the records, whatever the header claims
     std::int64_t min_timestamp = INT64_MAX;     // of the records that have one
     bool lacks_key = false;                     // some record has a null key
+    std::size_t head_bytes_max = 0;             // the greatest Record::head_bytes()
 };
 
 // Checks that `batch` is exactly one whole batch that a producer may send. Errors, with the code that Kafka gives:

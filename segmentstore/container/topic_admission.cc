@@ -29,8 +29,11 @@ const char* events_problem(const Result<ScannedFrames>& frames, TopicRole role, 
     };
     if (!frames || role == TopicRole::kFront || !std::ranges::all_of(frames->heads, is_clients))
         return "the stream is a topic, which takes only whole events and records. Write other bytes to a plain stream";
+    if (std::cmp_greater(frames->largest_payload, kRecordPayloadBytesMax) && !MR_MUTANT("topics.takes_large_events"))
+        return "the stream is a topic, which takes events of at most 8 MiB, because Kafka's consumers get no more. "
+               "Split the event, or write it to a plain stream";
     if (frames->lacks_keys && partition != nullptr && partition->spec.settings.compacts)
-        return "the topic is compacted, so each record needs a key. Write events of up to 8 MiB with a key, through a "
+        return "the topic is compacted, so each record needs a key. Write events with a key, through a "
                "Kafka producer or a current Millrace client";
     return nullptr;
 }

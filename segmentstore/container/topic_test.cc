@@ -181,6 +181,16 @@ TEST_F(Topic, MergesOnlyWholeEventsOfItsOwn) {
     EXPECT_EQ(container->merge(name, transient).length_after, 112);
 }
 
+TEST_F(Topic, RefusesAnEventAbove8MiBAtItsPrefix) {
+    const std::string transient = transient_of(name);
+    container->create(transient, {});
+    const ByteBuffer large = test_event(1, kRecordPayloadBytesMax - 3);
+    EXPECT_THAT(append(name, large.view()).problem, HasSubstr("at most 8 MiB"));
+    ASSERT_EQ(append(transient, large.view().first(5)).status, Status::kOk);
+    EXPECT_THAT(append(transient, large.view().subspan(5, 5)).problem, HasSubstr("at most 8 MiB"));
+    EXPECT_EQ(append(name, test_event(1, kRecordPayloadBytesMax - 4).view()).status, Status::kOk);
+}
+
 TEST_F(Topic, KeepsItsNewestSettingsAndWantsKeysIfItCompacts) {
     EXPECT_EQ(container->topics().configure_partition(name, {.version = 2, .compacts = true}).status, Status::kOk);
     EXPECT_EQ(container->topics().configure_partition(name, {.version = 1}).status, Status::kOk);

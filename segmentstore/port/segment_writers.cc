@@ -274,7 +274,8 @@ bool SegmentWriters::refuse_again(const std::shared_ptr<SessionWriter>& writer, 
         partition->spec.settings.compacts
             ? "the topic is compacted, and this writer has sent an event without a key. Give each event a key, through "
               "a Kafka producer or a current Millrace client"
-            : "the stream is a topic, and this writer has sent bytes that are not whole events. Use a plain stream";
+            : "the stream is a topic, and this writer has sent bytes that are not whole events of at most 8 MiB. "
+              "Use a plain stream";
     writer->failed = true;
     // The Rust client retries at once and for ever, so delay the refusal.
     late_.add([this, refusal = error_message(request, segment, why, kIllegalArgument)] { replies_.send(refusal); });

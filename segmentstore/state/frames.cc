@@ -202,7 +202,8 @@ void add_to_run(const FrameSum& one, std::vector<FrameHead>& heads) {
 }
 
 // Passes as much of the event as the append has, and returns the number of these bytes.
-Result<std::int64_t> pass_event(PieceWalk& walk, UnfinishedEvent& event) {
+Result<std::int64_t> pass_event(PieceWalk& walk, ScannedFrames& scanned) {
+    UnfinishedEvent& event = scanned.unfinished;
     const std::int64_t before = walk.left();
     if (event.owed_bytes == 0) {
         const ByteView more = walk.peek(kFramePrefixBytes - event.prefix_bytes);
@@ -213,6 +214,7 @@ Result<std::int64_t> pass_event(PieceWalk& walk, UnfinishedEvent& event) {
         const std::optional<std::int64_t> bytes = plain_event_bytes(event.prefix);
         if (!bytes) return bad_frame("a large event");
         event = {.owed_bytes = *bytes - kPrefixLength};
+        scanned.largest_payload = std::max(scanned.largest_payload, event.owed_bytes);
     }
     const std::int64_t here = std::min(event.owed_bytes, walk.left());
     event.owed_bytes -= here;
@@ -299,6 +301,7 @@ Result<ScannedFrames> scan_frames(std::span<const Bytes> pieces) {
         if (const auto bytes = plain_event_bytes(walk.peek(kFramePrefixBytes)); bytes && *bytes <= walk.left()) {
             add_to_run({*bytes, *bytes, 1, kNoTimestamp, true}, scanned.heads);
             scanned.lacks_keys = true;
+            scanned.largest_payload = std::max(scanned.largest_payload, *bytes - kPrefixLength);
             walk.skip(*bytes);
             continue;
         }
@@ -320,7 +323,7 @@ Result<ScannedFrames> scan_large_events(std::span<const Bytes> pieces, const Unf
     ScannedFrames scanned{{}, before, true};
     for (PieceWalk walk{pieces}; walk.left() > 0;) {
         const bool continues = scanned.unfinished.exists();
-        MR_TRY(const std::int64_t bytes, pass_event(walk, scanned.unfinished));
+        MR_TRY(const std::int64_t bytes, pass_event(walk, scanned));
         if (!continues) {
             add_to_run(event_head(bytes), scanned.heads);
             continue;

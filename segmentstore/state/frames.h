@@ -127,7 +127,8 @@ struct UnfinishedEvent {
 struct ScannedFrames {
     std::vector<FrameHead> heads;
     UnfinishedEvent unfinished;
-    bool lacks_keys = false;  // it has a plain event, or a record whose key is null
+    bool lacks_keys = false;           // it has a plain event, or a record whose key is null
+    std::int64_t largest_payload = 0;  // of the plain events whose prefix ends in this append
 };
 // The pieces may end anywhere, but together they must be whole frames. Checks all of a record's lengths.
 // Errors: those of parse_frame().

@@ -85,7 +85,11 @@ TEST_F(TopicReadsTest, LargeBatchesAndEventsAreSlicesOfTheCache) {
 TEST_F(TopicReadsTest, OmitsAnEventAbove8MiBAndStreamsItInSmallReads) {
     start();
     const TestRecords large{{.value = std::string(Partitions::kRecordBytesMax + 1, 'x')}};
-    commit(append(as_events(large)));
+    {
+        // Only an earlier release stores such an event.
+        const sim::ScopedMutant mutant{"topics.takes_large_events"};
+        commit(append(as_events(large)));
+    }
     produce({{"key", "after"}});
     make_cold();
     const TestRecords fetched = consume(fetch(0).pieces)->records;

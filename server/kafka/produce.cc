@@ -58,6 +58,10 @@ Failure check_timestamps(const TopicSettings& settings, const BatchSummary& summ
 Failure check_records(const Topic& topic, const BatchSummary& summary, std::int64_t now_ms) {
     if (summary.record_bytes_max > topics::Partitions::kRecordBytesMax)
         return {Code::kMessageTooLarge, "a record may have at most 8 MiB"};
+    if (summary.head_bytes_max > topics::Partitions::kRecordBytesMax) {
+        return {Code::kMessageTooLarge,
+                "a record's key and headers may have at most 8 MiB, counting 8 bytes more for each header"};
+    }
     if (topic.applied.compacts && summary.lacks_key)
         return {Code::kInvalidRecord, "a compacted topic takes only records with a key"};
     return topic.applied.log_append_time ? Failure{} : check_timestamps(topic.settings, summary, now_ms);
@@ -405,7 +409,8 @@ Task<void> Production::name_bad_records(const Topic& topic, Batch& batch, std::i
                                    .record_bytes_max = record.size,
                                    .max_timestamp = record.timestamp,
                                    .min_timestamp = record.timestamp == kNoTimestamp ? INT64_MAX : record.timestamp,
-                                   .lacks_key = !record.key};
+                                   .lacks_key = !record.key,
+                                   .head_bytes_max = record.head_bytes()};
             if (Failure failure = check_records(topic, one, now_ms)) {
                 batch.record_errors.push_back({record.offset_delta, std::move(failure.message)});
                 --record_errors_left_;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Produce, Fetch and ListOffsets, with the answers to bad input and to containers that are not there.
+#include "common/kafka/batch_builder.h"
 #include "server/kafka/testing/rig/port_fixture.h"
 
 namespace millrace::kafka::testing {
@@ -83,6 +84,14 @@ TEST_P(KafkaRecords, NamesTheFaultOfABadBatchAndStoresNothing) {
     expect_refusal(request(batch_of({std::string(1 << 20, 'v') + std::string(99, 'w')})), Code::kMessageTooLarge,
                    "max.message.bytes");
     expect_refusal(request(batch_of({std::string(9 << 20, 'v')}, zstd)), Code::kMessageTooLarge, "8 MiB");
+    // Kafka needs two bytes for an empty header, and a stream client eight.
+    constexpr std::int32_t kHeaders = 1'100'000;
+    const ByteBuffer headers(2 * kHeaders, std::byte{0});
+    ByteBuffer with_headers;
+    BatchBuilder builder{with_headers, zstd};
+    builder.append(1000, std::nullopt, std::nullopt, {kHeaders, headers.view()});
+    builder.finish();
+    expect_refusal(request(Bytes{with_headers}), Code::kMessageTooLarge, "key and headers");
     expect_refusal(request(batch_of(Values(3, std::string(6 << 20, 'v')), zstd)), Code::kMessageTooLarge, "expand");
     expect_refusal(produce_request("t", kPartitions, good), Code::kUnknownTopicOrPartition, "no partition 8");
     expect_refusal(produce_request("t", -1, good), Code::kUnknownTopicOrPartition, "no partition -1");

@@ -114,8 +114,9 @@ Task<Result<std::size_t>> fit_to_stream(Call& call, events::Batch& batch) {
     const std::size_t head_bytes = batch.head_bytes();
     const std::size_t parsed_bytes = batch.fields.size() > 1 ? batch.fields.size() * sizeof(events::RecordFields) : 0;
     const bool needs_topic = batch.needs_topic();
-    if (!needs_topic && head_bytes <= kHarmlessHeadBytes && !batch.has_binary_key())
-        co_return parsed_bytes + head_bytes;
+    const bool is_small =
+        head_bytes <= kHarmlessHeadBytes && framed_bytes(batch) + head_bytes <= wire::kMaxEventPayload;
+    if (!needs_topic && is_small && !batch.has_binary_key()) co_return parsed_bytes + head_bytes;
     const StreamName stream = call.stream();
     MR_CO_TRY(const bool is_topic, co_await call.transfer->lease.session.appender.is_topic(stream));
     if (!is_topic && needs_topic) co_return client::no_topic_error(stream);

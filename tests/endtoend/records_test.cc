@@ -76,7 +76,7 @@ TEST_F(WholeRecords, ReachEveryKindOfReaderAtEveryPosition) {
     EXPECT_EQ(reader->position(), *streams().tail(stream_));
 }
 
-TEST_F(WholeRecords, HaveUpTo8MiBAndALargerEventLosesOnlyItsKey) {
+TEST_F(WholeRecords, HaveUpTo8MiBAndTheWriterOutlastsALargerOne) {
     replace_by_topic();
     const std::string most(kRecordBytesMax - 21 - 1, 'v');
     const std::string more = most + "v";
@@ -88,15 +88,32 @@ TEST_F(WholeRecords, HaveUpTo8MiBAndALargerEventLosesOnlyItsKey) {
     EXPECT_TRUE(fails(writer->write_record({"k", more, {}, 3}), ErrorCode::kTooLarge));
     EXPECT_TRUE(fails(writer->write_record({"k", "v", {}, -2}), ErrorCode::kInvalidArgument));
     const std::string huge(kRecordBytesMax + 1, 'w');
-    writer->write("k", huge).value();
+    EXPECT_TRUE(fails(writer->write("k", more), ErrorCode::kTooLarge));
+    EXPECT_TRUE(fails(writer->try_write("k", more), ErrorCode::kTooLarge));
+    EXPECT_TRUE(fails(writer->write_unkeyed(huge), ErrorCode::kTooLarge));
+    const auto transaction = client_->create_transactional_writer(stream_).value()->begin().value();
+    EXPECT_TRUE(fails(transaction->write("k", more), ErrorCode::kTooLarge));
+    writer->write_unkeyed(huge.substr(1)).value();
     EXPECT_TRUE(writer->try_write("k", "small").value());
     writer->close().value();
     const std::vector<Event> events = read(4);
     EXPECT_TRUE(holds(events[0], large_value));
     EXPECT_TRUE(holds(events[1], large_key));
-    EXPECT_TRUE(holds(events[2], {.value = huge}));
+    EXPECT_TRUE(as_text(events[2].payload) == huge.substr(1));
     EXPECT_EQ(events[3].key, "k");
     EXPECT_GT(events[3].timestamp_ms, 0);
+}
+
+TEST_F(WholeRecords, AnIdleWriterLearnsOfTheConversionBeforeItTakesALargeEvent) {
+    const std::string huge(kRecordBytesMax + 1, 'w');
+    const auto writer = client_->create_writer(stream_).value();
+    writer->write_and_wait("k", huge).value();
+    streams().set_partitions(stream_, 1).value();
+    EXPECT_TRUE(fails(writer->write("k", huge), ErrorCode::kTooLarge));
+    writer->write_and_wait("k", "small").value();
+    const std::vector<Event> events = read(2);
+    EXPECT_TRUE(as_text(events[0].payload) == huge);
+    EXPECT_EQ(events[1].key, "k");
 }
 
 TEST_F(WholeRecords, AreRefusedByAnotherStreamWhoseWriterGoesOn) {

@@ -50,8 +50,8 @@ public:
 
     // Copies the event and queues it. Blocks while unacknowledged events fill memory_bytes, except when called from an
     // Acknowledged callback. Events with the same key are stored in the order of their write() calls.
-    // A topic also stores the key and this machine's time, unless the event is too large for an EventRecord.
-    // Errors: kTooLarge (payload), kSealed (the stream), kClosed, or the error that made the writer fail.
+    // A topic also stores the key and this machine's time, and takes at most 8 MiB with the key and 21 bytes.
+    // Errors: kTooLarge (the writer goes on), kSealed (the stream), kClosed, or the error that made the writer fail.
     virtual Result<void> write(std::string_view routing_key, std::string_view payload,
                                Acknowledged acknowledged = {}) = 0;
     // Writes an event without a routing key to a segment chosen uniformly at random.

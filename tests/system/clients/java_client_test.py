@@ -220,6 +220,8 @@ class RecordTest(JavaTest):
     @tiers.second
     def test_a_stream_becomes_a_topic_under_its_writers_and_readers(self):
         self.java.do("record", "becomesATopic", fault=self.step)
+        self.java.do("record", "largeEventMeetsTheConversion", fault=self.step)
+        self.assertEqual(self.consume("largeEventMeetsTheConversion", "%s"), ["first", "after"])
 
     @tiers.second
     def test_a_compacted_topic_with_kafkas_hash_grows_and_is_read_whole(self):

@@ -217,9 +217,12 @@ class StopTest(TwoSides):
         self.assertEqual(len(self.cli("read", "other/orders").splitlines()), 10)
 
     def test_an_event_that_the_kafka_port_omits(self):
-        self.copy_orders().close()
-        self.done(run("write", "kafka/orders", controller=self.source_server.controller, stdin=b"x" * 9_000_000))
-        self.assert_copy_stops(self.mirror("--finish"), "offset 10 has more than 8 MiB")
+        self.source.create("orders", 1)
+        source = {"controller": self.source_server.controller}
+        self.done(run("stream", "create", "kafka/large", **source))
+        self.done(run("write", "kafka/large", stdin=b"x" * 9_000_000, **source))
+        self.done(run("stream", "update", "kafka/large", "--partitions", "1", "--yes", **source))
+        self.assert_stops(self.mirror("--finish", topics="large"), "has more than 8 MiB")
 
     def test_a_restored_target_gets_the_offsets_of_an_idle_group_again(self):
         mirror = self.copy_orders()

@@ -148,14 +148,15 @@ class OurRecordsTest(KafkaCase):
         self.assertIn("15 MiB", topic.append(b"\n" * 20_000, 413, format="lines", key="k" * 1000)["message"])
 
     @tiers.second
-    def test_a_writer_warns_when_an_event_leaves_no_room_for_its_key(self):
-        self.topic("full")
-        write = ("write", "kafka/full", "--framing=length", "--key=k")
-        for size, warnings in ((8 * MIB - 22, 0), (8 * MIB - 21, 1)):
-            events = 2 * (size.to_bytes(4, "big") + bytes(size))
-            done = self.done(run(*write, controller=self.controller, stdin=events))
-            self.assertEqual(done.err.count("the topic stores no key"), warnings, done.err)
-        self.assertEqual(kcat(self.brokers, "-C", "-e", "-t", "full", "-f", "%K "), b"1 1 -1 -1 ")
+    def test_a_topic_refuses_an_event_that_leaves_no_room_for_its_key(self):
+        topic = self.topic("full")
+        events = b"".join(size.to_bytes(4, "big") + bytes(size) for size in (8 * MIB - 22, 8 * MIB - 21))
+        for options in (("--atomic",), ()):
+            write = ("write", "kafka/full", "--framing=length", "--key=k", *options)
+            self.refused(run(*write, controller=self.controller, stdin=events), 1, "event 2", "at most 8388608")
+        for query in ({}, {"writer": topic.writer(), "sequence": 1}):
+            self.assertIn("at most 8388608", topic.append(bytes(8 * MIB - 21), 413, key="k", **query)["message"])
+        self.assertEqual(kcat(self.brokers, "-C", "-e", "-t", "full", "-f", "%K "), b"1 ")
 
     def test_another_stream_refuses_headers_and_stores_no_key(self):
         stream = Stream(self.rest, "plain", 1, "kafka")

@@ -318,8 +318,10 @@ class CommandTest(WorkersCase):
 
     def test_no_program_gets_an_omitted_value_and_the_log_names_the_drop(self) -> None:
         self.start()
-        self.create_queue("bare")
-        self.cli("write", "kafka/jobs", "--framing", "length", stdin=(9 << 20).to_bytes(4, "big") + bytes(9 << 20))
+        self.cli("stream", "create", "kafka/large")
+        self.cli("write", "kafka/large", "--framing", "length", stdin=(9 << 20).to_bytes(4, "big") + bytes(9 << 20))
+        self.cli("stream", "update", "kafka/large", "--partitions", 1, "--yes")
+        self.create_queue("bare", topic="large")
         done = self.attempt("work", "kafka/bare", "--until-idle", "0", "--", "echo", "ran")
         self.assertEqual(done.out, b"")
         self.assertIn("over 8 MiB; rejected", done.err)

@@ -27,6 +27,7 @@ import java.util.Arrays;
 import java.util.List;
 import java.util.Objects;
 import java.util.Random;
+import java.util.concurrent.CompletableFuture;
 import java.util.function.Function;
 
 /** Cases of keys, headers and timestamps. Each has a stream of its own in the scope {@code kafka}. */
@@ -119,13 +120,15 @@ final class RecordCases {
                 EventReader reader = client.reader(stream)) {
             writer.write("clé", bytes("keyed"));
             writer.write(bytes("keyless"));
-            writer.write("large", new byte[9 << 20]);
+            refused(Code.INVALID_ARGUMENT, () -> writer.write("k", new byte[(8 << 20) - 21]));
+            refused(Code.INVALID_ARGUMENT, () -> writer.write(new byte[(8 << 20) + 1]));
+            writer.write(new byte[8 << 20]);
             writer.write(EventRecord.of("gone", null));
             Event keyed = next(reader::next);
             equal("clé", new String(keyed.key(), UTF_8));
             check(before <= keyed.timestamp() && keyed.timestamp() <= System.currentTimeMillis(), keyed.timestamp());
             equal(null, next(reader::next).key());
-            equal(9 << 20, next(reader::next).payload().length);
+            equal(8 << 20, next(reader::next).payload().length);
             Event gone = next(reader::next);
             check(gone.isNull() && !keyed.isNull() && gone.payload().length == 0, "only the last value is null");
         }
@@ -196,12 +199,29 @@ final class RecordCases {
         }
     }
 
+    /** On the client's thread, a writer cannot ask whether its stream has become a topic. */
+    void largeEventMeetsTheConversion() throws IOException {
+        client.streams().create(stream, StreamConfig.of(1));
+        EventWriter unaware = client.writer(stream);
+        Driver.fault("millrace stream update " + stream + " --partitions 1 --yes");
+        CompletableFuture<CompletableFuture<Void>> after = new CompletableFuture<>();
+        try (EventWriter other = client.writer(stream)) {
+            other.write(bytes("first"), failure -> {
+                unaware.write("k", new byte[(8 << 20) - 21]);
+                after.complete(unaware.write("k", bytes("after")));
+            });
+        }
+        after.join().join();
+        refused(Code.INVALID_ARGUMENT, unaware::close);
+    }
+
     void becomesATopic() throws IOException {
         client.streams().create(stream, StreamConfig.of(2));
         GroupName group = new GroupName("kafka", "becomesATopic");
         client.groups().create(group, GroupConfig.of(stream));
         try (EventWriter busy = client.writer(stream);
                 EventWriter idle = client.writer(stream);
+                EventWriter unaware = client.writer(stream);
                 EventReader reader = client.reader(stream);
                 GroupReader member = client.groups().join(group)) {
             client.beginTransaction(stream, LEASE).abort();
@@ -217,6 +237,7 @@ final class RecordCases {
                 equal(event.toRecord(), next(member::next).toRecord());
                 check(event.key() != null, "the writer drops its key");
             }
+            refused(Code.INVALID_ARGUMENT, () -> unaware.write(new byte[9 << 20]));
             idle.write(FULL).join();
             try (Transaction transaction = client.beginTransaction(stream, LEASE)) {
                 transaction.events().write(FULL);

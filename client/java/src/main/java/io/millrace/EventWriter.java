@@ -6,14 +6,12 @@ import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ThreadLocalRandom;
 import org.jspecify.annotations.Nullable;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /**
  * Writes events to a stream. An acknowledged event is durable. Events are stored exactly once, and in order for each
  * routing key, through reconnects, failovers and scales.
  *
- * <p>A topic also stores an event's routing key and the writer's time, unless the event has more than about 8 MiB.
+ * <p>A topic also stores an event's routing key and the writer's time, and takes at most 8 MiB with the key.
  *
  * <p>Futures complete on the client's thread, in order for each key. A stage that runs there must not block, and a
  * wait for one of these futures throws IllegalStateException there. Once an event has failed, the writer accepts no
@@ -38,11 +36,8 @@ public final class EventWriter implements AutoCloseable {
         }
     }
 
-    private static final Logger LOG = LoggerFactory.getLogger(EventWriter.class);
-
     private final WriterCore writer;
     private final Loop loop;
-    private volatile boolean hasDroppedKey;
 
     EventWriter(WriterCore writer) {
         this.writer = writer;
@@ -55,7 +50,7 @@ public final class EventWriter implements AutoCloseable {
      *
      * @return a future that completes with the acknowledgement, or fails with a {@link MillraceException}. Cancelling
      *     it does not withdraw the event
-     * @throws MillraceException if the event is above 1 GiB, or the writer has failed or is closed
+     * @throws MillraceException if the event is above 1 GiB, or 8 MiB on a topic, or the writer has failed or is closed
      */
     public CompletableFuture<Void> write(@Nullable String routingKey, byte[] payload) {
         Outcome outcome = new Outcome();
@@ -74,18 +69,14 @@ public final class EventWriter implements AutoCloseable {
     public void write(@Nullable String routingKey, byte[] payload, Callback callback) {
         if (payload == null) throw MillraceException.invalid("an event's payload is null");
         double key = routingKey == null ? ThreadLocalRandom.current().nextDouble() : RoutingHash.of(routingKey);
-        byte[] frame = null;
+        // A character takes at most three bytes.
+        askIfLarge(payload.length + (routingKey == null ? 0 : 3L * routingKey.length()));
         if (routingKey != null && isTopic()) {
-            frame = RecordFrames.encode(EventRecord.of(routingKey, payload), System.currentTimeMillis());
-            if (frame == null && !hasDroppedKey) {
-                hasDroppedKey = true;
-                LOG.warn("an event and its key exceed 8 MiB, so topic {} stores no key", writer.stream);
-            }
-        }
-        if (frame == null) {
-            stage(key, routingKey, 0, payload, callback);
+            stageRecord(key, EventRecord.of(routingKey, payload), System.currentTimeMillis(), callback);
+        } else if (payload.length > RecordFrames.REST_BYTES_MAX && isTopic()) {
+            throw RecordFrames.tooLarge();
         } else {
-            stage(key, null, RecordFrames.TYPE, frame, callback);
+            stage(key, routingKey, 0, payload, callback);
         }
     }
 
@@ -111,6 +102,7 @@ public final class EventWriter implements AutoCloseable {
         if (record == null) throw MillraceException.invalid("a record is null");
         double key = record.key() == null ? ThreadLocalRandom.current().nextDouble() : RoutingHash.of(record.key());
         boolean hasTime = record.timestamp() != EventRecord.NO_TIMESTAMP;
+        askIfLarge(RecordFrames.sizeOf(record.key()) + RecordFrames.sizeOf(record.value()));
         if (!isTopic() && !hasTime && record.value() != null && record.headers().isEmpty()) {
             stage(key, record.key() == null ? null : record.key().clone(), 0, record.value(), callback);
             return;
@@ -121,9 +113,7 @@ public final class EventWriter implements AutoCloseable {
                     "stream " + writer.stream + " is not a topic, so it stores no headers, timestamps or null values."
                             + " Make it one with 'millrace stream update " + writer.stream + " --partitions 1'");
         }
-        byte[] frame = RecordFrames.encode(record, hasTime ? record.timestamp() : System.currentTimeMillis());
-        if (frame == null) throw MillraceException.invalid("a record with its key and headers has more than 8 MiB");
-        stage(key, null, RecordFrames.TYPE, frame, callback);
+        stageRecord(key, record, hasTime ? record.timestamp() : System.currentTimeMillis(), callback);
     }
 
     /** Returns whether the writer knows its stream as a topic. It notices a new topic moments after its next write. */
@@ -196,6 +186,21 @@ public final class EventWriter implements AutoCloseable {
 
     private static MillraceException closedError() {
         return new MillraceException(Code.CLOSED, "the writer is closed");
+    }
+
+    /** The stream may just have become a topic. Refusing a large event later would end the writer. */
+    private void askIfLarge(long bytes) {
+        try {
+            if (bytes > RecordFrames.REST_BYTES_MAX - RecordFrames.FIXED_BYTES) writer.topic.isTopicNow();
+        } catch (MillraceException failure) {
+            if (failure.code() == Code.INTERRUPTED) throw failure;
+        }
+    }
+
+    private void stageRecord(double key, EventRecord record, long timestamp, Callback callback) {
+        byte[] frame = RecordFrames.encode(record, timestamp);
+        if (frame == null) throw RecordFrames.tooLarge();
+        stage(key, null, RecordFrames.TYPE, frame, callback);
     }
 
     private void stage(double key, @Nullable Object keptKey, int type, byte[] payload, Callback callback) {

@@ -61,6 +61,10 @@ final class LargeEvent {
                 .whenComplete((outcome, failure) -> own.shut(Loop.closedError()));
     }
 
+    boolean hasBegun() {
+        return link != null;
+    }
+
     Block cancel() {
         cancelled = true;
         // The attempt's failure must not reach the segment's writer in the middle of this call.

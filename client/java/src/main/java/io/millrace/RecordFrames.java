@@ -19,7 +19,7 @@ final class RecordFrames {
 
     private static final int VERSION = 1;
     /** The version, the timestamp, the lengths of key and value, and the number of headers. */
-    private static final int FIXED_BYTES = 1 + 8 + 4 + 4 + 4;
+    static final int FIXED_BYTES = 1 + 8 + 4 + 4 + 4;
 
     private static final int KEY_LENGTH_AT = Event.HEADER_BYTES + 1 + 8;
     private static final int VALUE_LENGTH_AT = KEY_LENGTH_AT + 4;
@@ -31,6 +31,15 @@ final class RecordFrames {
 
     /** Returns the frame without its type and length, or null if a store would not take it. */
     static byte @Nullable [] encode(EventRecord record, long timestamp) {
+        return encode(record, timestamp, REST_BYTES_MAX);
+    }
+
+    static MillraceException tooLarge() {
+        return MillraceException.invalid("an event with its key and headers has more than 8 MiB, which a topic refuses"
+                + " because Kafka's consumers get no more. Split the event, or write it to a plain stream");
+    }
+
+    static byte @Nullable [] encode(EventRecord record, long timestamp, int bytesMax) {
         List<byte[]> names = record.headers().isEmpty()
                 ? List.of()
                 : record.headers().stream()
@@ -40,7 +49,7 @@ final class RecordFrames {
         for (int i = 0; i < names.size(); ++i) {
             size += 8 + sizeOf(names.get(i)) + sizeOf(record.headers().get(i).value());
         }
-        if (size > REST_BYTES_MAX) return null;
+        if (size > bytesMax) return null;
         ByteBuffer out = ByteBuffer.allocate((int) size).put((byte) VERSION).putLong(timestamp);
         out.putInt(lengthOf(record.key())).putInt(lengthOf(record.value())).putInt(names.size());
         put(out, record.key());
@@ -95,7 +104,7 @@ final class RecordFrames {
         return take(ByteBuffer.wrap(bytes).position(offset + FIXED_BYTES), length);
     }
 
-    private static long sizeOf(byte @Nullable [] bytes) {
+    static long sizeOf(byte @Nullable [] bytes) {
         return Math.max(lengthOf(bytes), 0);
     }
 

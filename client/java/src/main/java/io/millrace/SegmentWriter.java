@@ -88,6 +88,13 @@ final class SegmentWriter implements Link.Flow {
     }
 
     private void attempt() {
+        if (large != null && toResend.isEmpty() && !large.hasBegun() && owner.topic.isTopic()) {
+            // The writer accepted the event before its stream became a topic. It takes no more, but sends the others.
+            Block block = large.cancel();
+            large = null;
+            owner.staging.fail(RecordFrames.tooLarge());
+            owner.staging.settle(List.of(block), RecordFrames.tooLarge());
+        }
         busy = !owner.isStopped() && (owner.staging.hasEvents(slot) || large != null || !toResend.isEmpty());
         if (!busy) {
             retry.restartClock();

@@ -341,10 +341,12 @@ final class Staging {
             EventWriter.Callback done) {
         double key = given;
         if (!routings.isEmpty()) {
-            if (keptKey != null && length < RecordFrames.REST_BYTES_MAX) {
+            if (keptKey != null && length <= RecordFrames.REST_BYTES_MAX) {
                 long now = System.currentTimeMillis();
                 byte[] value = Arrays.copyOfRange(source, offset, offset + length);
-                byte[] frame = RecordFrames.encode(new EventRecord(bytesOf(keptKey), value, List.of(), now), now);
+                // If the key makes the record too large, its segment's writer fails it.
+                EventRecord record = new EventRecord(bytesOf(keptKey), value, List.of(), now);
+                byte[] frame = RecordFrames.encode(record, now, Event.MAX_BYTES);
                 if (frame != null) {
                     add(generation, given, null, RecordFrames.TYPE, frame, 0, frame.length, done);
                     return;

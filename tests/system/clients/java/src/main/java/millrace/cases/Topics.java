@@ -39,7 +39,7 @@ final class Topics implements Case {
         produce("mixed", all);
         try (var writer = cluster.factory.createEventWriter("mixed", TEXT, FEW_RETRIES);
              var transactions = cluster.factory.createTransactionalEventWriter("mixed", TEXT, FEW_RETRIES)) {
-            for (String event : List.of("event", "large".repeat(2_000_000))) {
+            for (String event : List.of("event", "large".repeat(1_600_000))) {
                 writer.writeEvent(event).join();
                 all.add(event);
             }
@@ -61,6 +61,8 @@ final class Topics implements Case {
     private static void failsWhatATopicRefuses(Cluster cluster) throws Exception {
         var writer = cluster.factory.createEventWriter("keyed", TEXT, FEW_RETRIES);
         Check.fails(ExecutionException.class, "an event without a key", () -> writer.writeEvent("x").get(3, TimeUnit.MINUTES));
+        var large = cluster.factory.createEventWriter("mixed", TEXT, FEW_RETRIES);
+        Check.fails(IllegalArgumentException.class, "an event above 8 MiB", () -> large.writeEvent("large".repeat(2_000_000)));
     }
 
     private static void readsTheTailOfACompactedTopic(Cluster cluster, Cpp cpp) throws Exception {
