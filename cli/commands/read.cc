@@ -87,6 +87,8 @@ void add_read_command(CLI::App& root, CommandLine& line) {
         "only new ones.\n"
         "The command stops at the first signal or when its output is closed, and saves the position in both\n"
         "cases.\n"
+        "If events were deleted before the command read them, it prints the rest, saves the position, and exits\n"
+        "with 1.\n"
         "A TIME is 2026-12-18, '2026-12-18 10:00', 2026-12-18T10:00:30Z or an age such as 2h. Without a zone it\n"
         "is local time. It stands for a position up to a few seconds earlier; a future time means the tail.\n"
         "Examples:\n"

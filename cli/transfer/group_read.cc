@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "cli/render/decoded_events.h"
+#include "cli/transfer/skipped_events.h"
 #include "server/os/clocks.h"
 #include "server/os/files.h"
 #include "server/os/output.h"
@@ -80,7 +81,8 @@ public:
                                                    }}));
         catch_stop_signals();
 
-        const auto printed = print_events();
+        SkippedEvents skipped{line_, is_from_oldest_};
+        const auto printed = print_events(skipped);
         // Deliver even after a failure, so that the group need not repeat events that reached the output.
         const auto delivered = output_.deliver();
         const auto closed = delivered ? reader_->close() : delivered;
@@ -90,7 +92,9 @@ public:
                                                    read_.group.to_string() +
                                                    " --to current' continues with the streams that exist now"};
         }
-        return printed ? closed : printed;
+        MR_TRY_VOID(printed);
+        MR_TRY_VOID(closed);
+        return skipped.outcome();
     }
 
 private:
@@ -106,6 +110,7 @@ private:
             }
             MR_TRY(const bool created, client_.groups().create(read_.group, {.streams = {source}}));
             if (created) remark(line_, "created " + group);
+            is_from_oldest_ = created && !(read_.from && (read_.from->position || read_.from->tail));
             config = client_.groups().configuration(read_.group);
         } else if (config && read_.from) {
             remark(line_, group +
@@ -120,7 +125,7 @@ private:
         return config;
     }
 
-    Result<void> print_events() {
+    Result<void> print_events(SkippedEvents& skipped) {
         // The longest delay until the command notices a stop signal or a closed pipe.
         constexpr std::chrono::milliseconds kWait{100};
         while ((read_.count == 0 || events_ < read_.count) && !stop_requested()) {
@@ -131,9 +136,10 @@ private:
             }
             if (!next && !next.error().is(ErrorCode::kTruncated)) return next.error();
             if (!next) {
-                remark(line_, next.error().detail() + "; continuing at the oldest remaining event");
+                skipped.note(next.error());
                 continue;
             }
+            if (next->outcome == GroupReader::Outcome::kEvent || read_.follow) skipped.fix_start();
             MR_TRY(const bool done, take(*next));
             if (done) break;
         }
@@ -229,6 +235,7 @@ private:
     GroupOutput output_;
     std::unique_ptr<GroupReader> reader_;
     std::map<StreamName, Position> tails_;  // the tails when the command started; empty with --follow
+    bool is_from_oldest_ = false;
     std::uint64_t events_ = 0;
     std::int64_t next_check_ns_ = 0;
     std::optional<std::int64_t> waiting_since_ns_;

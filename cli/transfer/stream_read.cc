@@ -13,6 +13,7 @@
 #include "cli/render/saved_file.h"
 #include "cli/transfer/group_read.h"
 #include "cli/transfer/last_events.h"
+#include "cli/transfer/skipped_events.h"
 #include "common/base/error_reasons.h"
 #include "server/os/files.h"
 #include "server/os/output.h"
@@ -31,7 +32,7 @@ struct ReadSpan {
 constexpr std::chrono::milliseconds kTurn{200};
 
 Result<void> read_events(const ReadArguments& arguments, EventReader& reader, const Output& output,
-                         EventPrinter& printer) {
+                         EventPrinter& printer, SkippedEvents& skipped) {
     constexpr std::uint64_t kEventsPerCheck = 4096;
     for (std::uint64_t events = 0; arguments.count == 0 || events < arguments.count;) {
         if (stop_requested()) return ok();
@@ -44,13 +45,14 @@ Result<void> read_events(const ReadArguments& arguments, EventReader& reader, co
             next = reader.next(kTurn);
         }
         if (!next && next.error().is(ErrorCode::kTruncated)) {
-            std::cerr << "millrace read: " << next.error().detail() << "; continuing at the oldest remaining event"
-                      << std::endl;
+            skipped.note(next.error());
             continue;
         }
         if (!next) return std::move(next).error();
         if (next->outcome == EventReader::Outcome::kEndOfStream) return ok();
-        if (next->outcome == EventReader::Outcome::kTimedOut) continue;
+        const bool has_waited = next->outcome == EventReader::Outcome::kTimedOut;
+        if (!has_waited || arguments.follow) skipped.fix_start();
+        if (has_waited) continue;
         MR_TRY_VOID(printer.print(next->event));
         if (++events % kEventsPerCheck == 0) MR_TRY_VOID(printer.save_now_and_then());
     }
@@ -131,6 +133,7 @@ int read_alone(const CommandLine& line, const ReadArguments& arguments, const Re
     auto options = arguments.last > 0 ? locate_last(span, arguments, **client)
                                       : locate_span(span, arguments.follow, (*client)->streams());
     if (!options) return fail(line, options.error());
+    bool is_from_oldest = !span.from.position && !span.from.tail;
     std::unique_ptr<Bookmark> bookmark;
     if (arguments.bookmark) {
         // A misspelt stream must neither create a bookmark nor fence a program.
@@ -139,7 +142,10 @@ int read_alone(const CommandLine& line, const ReadArguments& arguments, const Re
         auto opened = (*client)->open_bookmark(*name);
         if (!opened) return fail(line, opened.error());
         bookmark = std::move(*opened);
-        if (auto position = bookmark->position(span.stream)) options->position = std::move(position);
+        if (auto position = bookmark->position(span.stream)) {
+            options->position = std::move(position);
+            is_from_oldest = false;
+        }
     }
     auto reader = (*client)->create_reader(span.stream, *options);
     if (!reader && bookmark && reader.error().is(ErrorCode::kFailedPrecondition)) {
@@ -164,10 +170,12 @@ int read_alone(const CommandLine& line, const ReadArguments& arguments, const Re
         fail_to_read(line, result.error());
         said = result.error().detail();
     };
-    note(read_events(arguments, **reader, output, printer));
+    SkippedEvents skipped{line, is_from_oldest};
+    note(read_events(arguments, **reader, output, printer, skipped));
     note(printer.flush());
     // Save even after a failure, so that the next run does not repeat printed events.
     note(printer.save());
+    note(skipped.outcome());
     return code;
 }
 

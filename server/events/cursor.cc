@@ -127,9 +127,11 @@ Task<Result<void>> Cursor::look_at_start() {
 }
 
 Task<Result<void>> Cursor::open(std::string from) {
-    MR_CO_TRY_VOID(co_await find_start(std::move(from)));
+    MR_CO_TRY_VOID(co_await find_start(from));
     if (admit) MR_CO_TRY_VOID(admit(position_.offsets.size()));
     MR_CO_TRY_VOID(co_await look_at_start());
+    // Only a position asks for events that may be gone already.
+    if (from == "head" || parse_number<std::int64_t>(from)) truncated_ = false;
     Position gone{position_.stream, {}};
     for (const auto& [segment, reading] : reading_) {
         if (reading.gone) gone.offsets[segment] = 0;

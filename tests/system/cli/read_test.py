@@ -48,14 +48,36 @@ class ReadTest(SystemTest):
             ["--from", earlier, "--follow", "--count", "1"],
             ["--from", "@" + self.place, "--save-position", self.place],
         ):
-            read = self.done(self.cli("read", "s/t", *arguments))
+            read = self.cli("read", "s/t", *arguments)
+            self.refused(read, 1, "an earlier stream s/t, which was deleted; continuing at the oldest remaining event")
             self.assertEqual(read.out, b"new\n")
-            self.assertIn(
-                "an earlier stream s/t, which was deleted; continuing at the oldest remaining event", read.err
-            )
         self.assertEqual(self.done(self.cli("read", "s/t", "--from", "@" + self.place)).out, b"")
         self.refused(self.cli("read", "s/t", "--until", earlier), 1, "an earlier stream s/t")
         self.refused(self.cli("stream", "truncate", "s/t", "--at", earlier), 1, "an earlier stream s/t")
+
+    def test_a_read_that_passes_deleted_events_prints_the_rest_and_fails_once(self):
+        self.write(b"one\ntwo\n")
+        saved = ("--from", "@" + self.place, "--save-position", self.place)
+        for first in (saved[2:], ("--group", "g"), ("--bookmark", "b")):
+            self.done(self.cli("read", "s/t", "--count", "1", *first))
+        early = self.position()
+        self.done(self.cli("stream", "truncate", "s/t", "--at", "tail"))
+        self.write(b"three\n")
+        for way in (saved, ("--group", "g"), ("--bookmark", "b")):
+            read = self.cli("read", "s/t", *way)
+            self.refused(read, 1, "deleted before this command read them")
+            self.assertEqual(read.out, b"three\n")
+            self.assertEqual(self.done(self.cli("read", "s/t", *way)).out, b"")
+        for fresh in ((), ("--group", "new"), ("--bookmark", "new"), ("--since", "1d"), ("--last", "9")):
+            self.assertEqual(self.done(self.cli("read", "s/t", *fresh)).out, b"three\n")
+        pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.DEVNULL}
+        with spawn("read", "s/t", "--from", early, "--follow", controller=self.at, **pipes) as follower:
+            first = follower.stdout.readline()
+            follower.terminate()
+            self.assertEqual((first, follower.wait(PATIENCE_S)), (b"three\n", 1))
+        for start, is_told in (("head", False), ("1", False), (early, True)):
+            page = json.loads(self.standalone.get(f"/api/v1/streams/s/t/page?from={start}")[1])
+            self.assertEqual((len(page["events"]), page["truncated"]), (1, is_told))
 
     def test_a_position_that_does_not_fit_is_refused_with_a_way_to_go_on(self):
         self.write(b"one\n" * 3)  # of 11 bytes each

@@ -165,10 +165,10 @@ class StreamTest(SystemTest):
         self.assertEqual(self.done(self.cli("read", "s/t")).out, b"")
         self.done(self.cli("write", "s/t", "--key", "k", stdin=b"four\n"))
         self.assertEqual(self.done(self.cli("read", "s/t", "--from", head)).out, b"four\n")
-        # A reader before the new head gets a warning, and continues at the head.
-        result = self.done(self.cli("read", "s/t", "--from", before))
+        # A reader before the new head continues at the head, and fails at its end.
+        result = self.cli("read", "s/t", "--from", before)
         self.assertEqual(result.out, b"four\n")
-        self.assertIn("continuing at the oldest remaining event", result.err)
+        self.refused(result, 1, "continuing at the oldest remaining event")
 
         self.refused(self.cli("stream", "truncate", "s/t"), 2, "--at")
         self.refused(self.cli("stream", "truncate", "s/t", "--at", "nowhere"), 2, "--at", "nowhere")

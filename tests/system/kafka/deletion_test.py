@@ -77,7 +77,7 @@ class DeletionTest(RetentionCase):
         first = early.stdout.read(1)
         self.side.truncate("t", 1, 6)
         rest, warnings = early.communicate(timeout=PATIENCE_S)
-        self.assertEqual((early.returncode, warnings.count(b"truncated away")), (0, 1), warnings)
+        self.assertEqual((early.returncode, warnings.count(b"truncated away")), (1, 1), warnings)
         late = self.done(run("read", "shop/t", controller=self.controller))
         self.assertEqual(late.err, "")
         for out in (first + rest, late.out):

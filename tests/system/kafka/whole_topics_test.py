@@ -121,7 +121,7 @@ class WholeTopicsTest(ClientCase):
                 command = [MILLRACE, "read", "kafka/t", "--from", start, "--controller", self.controller]
                 done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_S)
                 self.assertEqual(done.stdout.split(), values[5000:])
-                self.assertEqual("truncated" in done.stderr, is_told, done.stderr)
+                self.assertEqual(("truncated" in done.stderr, done.returncode), (is_told, int(is_told)), done.stderr)
             self.cli("storage", "erase")
         self.check_readers(values[5000:])
 

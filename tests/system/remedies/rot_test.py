@@ -69,9 +69,12 @@ class RotCase(KafkaCase):
         for name in ("stream", "topic"):
             parts = [lines_of(name, window) for window in range(4)]
             kept = [line for part in parts if part[0] not in lost for line in part]
-            read = self.done(run("read", f"kafka/{name}", controller=self.controller))
+            # A loss before the first event is like a truncation, which a new reader does not count.
+            has_hole = kept != [line for part in parts for line in part][80 - len(kept) :]
+            read = run("read", f"kafka/{name}", controller=self.controller)
             self.assertEqual((read.out.split(), "truncated" in read.err), (kept, len(kept) < 80))
-            self.assertEqual(self.cli("read", f"kafka/{name}", "--group", f"of-{name}").split(), kept)
+            of_group = run("read", f"kafka/{name}", "--group", f"of-{name}", controller=self.controller)
+            self.assertEqual((of_group.out.split(), of_group.code, read.code), (kept, int(has_hole), int(has_hole)))
             route = f"/api/v1/streams/kafka/{name}/page?from="
             pages = [json.loads(server.get(route + "head")[1])]
             while not pages[-1]["at_tail"] and len(pages) < 100:
@@ -128,7 +131,8 @@ class StandaloneTest(RotCase):
             writer.communicate(timeout=PATIENCE_S)
             self.assertEqual(writer.returncode, 0)
             self.assertIn(f"kafka/{name}/".encode(), self.accept())
-            self.assertEqual(self.cli("read", f"kafka/{name}").split()[60:], [line])
+            read = run("read", f"kafka/{name}", controller=self.controller)
+            self.assertEqual((read.out.split()[60:], read.code), ([line], 1))
 
     @tiers.night
     def test_a_mirror_names_its_way_past_an_accepted_loss(self) -> None:

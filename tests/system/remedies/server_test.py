@@ -283,7 +283,9 @@ class SweepTest(ServerCase):
                         self.cli("storage", "accept-loss", "--confirm", listed["code"], "--timeout-seconds", "20")
                     for stream, lines in self.acknowledged.items():
                         kept = [line for line in lines if stream not in lost or line not in intact]
-                        self.expect(self.cli("read", stream), kept)
+                        read = self.attempt("read", stream)
+                        self.assertEqual(read.code, int(stream in lost and "may lack events" in read.err), read.err)
+                        self.expect(read.out, kept)
                     self.cli("storage", "verify", "--timeout-seconds", "20")
                 finally:
                     server.kill()

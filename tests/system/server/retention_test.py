@@ -57,8 +57,8 @@ class RetentionTest(SystemTest):
         self.assertEqual(there[-1], 8399)
         self.assertGreaterEqual(len(there), 256)
         self.assertLess(len(there), 500)
-        result = self.done(run("read", "s/kept", "--from", "@" + self.path("early"), controller=self.at.controller))
-        self.assertIn("continuing at the oldest remaining event", result.err)
+        result = run("read", "s/kept", "--from", "@" + self.path("early"), controller=self.at.controller)
+        self.refused(result, 1, "continuing at the oldest remaining event")
         early = {int(line.split()[0]) for line in result.out.splitlines()}
         self.assertGreaterEqual(len(early), 256)
         self.assertLessEqual(early, set(there))
