@@ -112,17 +112,20 @@ int run(const std::vector<std::string>& given) {
         arguments.back() = "--help";
     }
 
-    spell_out_record_headers(arguments);
-
     CLI::App app;
     CommandLine line;
     add_commands(app, line);
 
     // CLI11 would take a program's argument in brackets for a list.
-    if (const auto end = std::ranges::find(arguments, "--"); end != arguments.end() && arguments.front() == "work") {
-        line.program.assign(end + 1, arguments.end());
-        arguments.erase(end, arguments.end());
+    if (const auto end = std::ranges::find(arguments, "--"); end != arguments.end()) {
+        const bool is_atomic = arguments.front() == "write" && std::find(arguments.begin(), end, "--atomic") != end;
+        if (is_atomic || arguments.front() == "work") {
+            line.program.assign(end + 1, arguments.end());
+            arguments.erase(end, arguments.end());
+            if (is_atomic && line.program.empty()) return complain("write", "name a program after --");
+        }
     }
+    spell_out_record_headers(arguments);
     if (auto problem = check_command_words(app, arguments, line.command)) return complain(line.command, *problem);
     try {
         std::vector<std::string> reversed{arguments.rbegin(), arguments.rend()};

@@ -13,6 +13,7 @@
 #include "cli/input/line_reader.h"
 #include "cli/registry_call.h"
 #include "cli/transfer/atomic_write.h"
+#include "cli/transfer/program_output.h"
 #include "cli/transfer/write_run.h"
 #include "server/os/clocks.h"
 #include "server/os/files.h"
@@ -21,9 +22,8 @@
 namespace millrace::cli {
 namespace {
 
-Result<std::unique_ptr<EventInput>> make_input(const WriteArguments& arguments, const Descriptor& from) {
+Result<std::unique_ptr<EventInput>> make_input(const WriteArguments& arguments, EventInput::Source source) {
     using Input = std::unique_ptr<EventInput>;
-    EventInput::Source source = [&from](char* into, std::size_t size) { return read_some(from.number(), into, size); };
     const std::size_t most = arguments.schema ? WriteRun::kJsonLineBytesMax : kMaxEventBytes;
     if (arguments.framing == "json" && (arguments.key_column || arguments.key_field > 0 || arguments.has_key_regex ||
                                         arguments.number || arguments.schema)) {
@@ -48,6 +48,13 @@ Result<std::unique_ptr<KeyRule>> make_rule(const WriteArguments& arguments) {
     if (arguments.key_field > 0) return KeyRule::field(arguments.key_field);
     if (arguments.has_key_regex) return KeyRule::regex(arguments.key_regex);
     return std::unique_ptr<KeyRule>{};
+}
+
+// Returns null unless the command names a program.
+Result<std::unique_ptr<ProgramOutput>> find_input_program(const CommandLine& line, const WriteArguments& arguments) {
+    if (line.program.empty()) return std::unique_ptr<ProgramOutput>{};
+    if (arguments.file != "-") return schema::invalid("give either a file or a program after --");
+    return ProgramOutput::find(line.program);
 }
 
 // Holds either a writer or a transaction.
@@ -91,9 +98,10 @@ WriteReport write_directly(const CommandLine& line, WriteRun& run, std::unique_p
 }
 
 WriteReport write_atomically(const CommandLine& line, const StreamName& stream, WriteRun& run,
-                             std::unique_ptr<Transaction> transaction) {
+                             std::unique_ptr<Transaction> transaction, ProgramOutput* program) {
     const Acknowledgements::Totals nothing = run.acknowledged();
     auto result = run.write_all_events();
+    if (program != nullptr) program->stop();
     if (result) result = run.settle();
     run.wipe_progress();
     if (!result) fail(line, result.error());
@@ -122,7 +130,11 @@ int write_command(const CommandLine& line, const WriteArguments& arguments) {
     const auto version = parse_schema_version(arguments.schema_version);
     if (!version) return fail_usage(line, version.error());
     Descriptor from{kStandardInput, false};
-    const auto made = make_input(arguments, from);
+    const auto program = find_input_program(line, arguments);
+    if (!program) return fail_usage(line, program.error());
+    const auto made = make_input(arguments, [&](char* into, std::size_t size) {
+        return *program ? (*program)->read(into, size) : read_some(from.number(), into, size);
+    });
     if (!made) return fail_usage(line, made.error());
     EventInput& input = **made;
     if (arguments.file != "-") {
@@ -157,8 +169,9 @@ int write_command(const CommandLine& line, const WriteArguments& arguments) {
                  *headers,
                  arguments.atomic ? target->transaction->events() : *target->writer};
     const std::int64_t begin = now_ns();
-    const WriteReport report = arguments.atomic ? write_atomically(line, *name, run, std::move(target->transaction))
-                                                : write_directly(line, run, std::move(target->writer));
+    const WriteReport report = arguments.atomic
+                                   ? write_atomically(line, *name, run, std::move(target->transaction), program->get())
+                                   : write_directly(line, run, std::move(target->writer));
     int code = report.code;
     if (run.totals().without_field > 0 && report.known.acknowledged > 0) {
         std::cerr << "millrace write: " << run.totals().without_field << " " << input.noun() << "s have no field "

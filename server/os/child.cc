@@ -34,6 +34,10 @@ bool tether_own_group(const Descriptor& end) {
            ::fcntl(end.number(), F_SETFL, O_ASYNC) == 0;
 }
 
+Error cannot_run(const std::string& path, int code) {
+    return {ErrorCode::kIo, "cannot run '" + path + "': " + std::generic_category().message(code)};
+}
+
 }  // namespace
 
 Result<std::string> find_program(const std::string& name) {
@@ -49,13 +53,23 @@ Result<std::string> find_program(const std::string& name) {
 
 Result<void> Child::start(const std::string& path, std::vector<std::string> arguments, const Variables& variables,
                           std::string_view input) {
-    const auto failure = [&](int code) {
-        return Error{ErrorCode::kIo, "cannot run '" + path + "': " + std::generic_category().message(code)};
-    };
     // Unlike a pipe, a file never makes this thread wait for the program.
     const Descriptor file{::memfd_create("input", MFD_CLOEXEC)};
     if (file.number() < 0 || ::pwrite(file.number(), input.data(), input.size(), 0) != std::ssize(input))
-        return failure(errno);
+        return cannot_run(path, errno);
+    return launch(path, std::move(arguments), variables, file, STDIN_FILENO);
+}
+
+Result<Descriptor> Child::start_for_output(const std::string& path, std::vector<std::string> arguments) {
+    std::array<int, 2> ends{};
+    if (::pipe2(ends.data(), O_CLOEXEC) != 0) return cannot_run(path, errno);
+    Descriptor output{ends[0]};
+    MR_TRY_VOID(launch(path, std::move(arguments), {}, Descriptor{ends[1]}, STDOUT_FILENO));
+    return output;
+}
+
+Result<void> Child::launch(const std::string& path, std::vector<std::string> arguments, const Variables& variables,
+                           const Descriptor& descriptor, int standard) {
     std::vector<std::string> environment;
     for (char* const* entry = environ; *entry != nullptr; ++entry) {
         if (std::string_view rest = *entry; !variables.contains(std::string{take_until(rest, '=')}))
@@ -72,10 +86,10 @@ Result<void> Child::start(const std::string& path, std::vector<std::string> argu
     std::signal(SIGCHLD, SIG_DFL);
     const pid_t parent = ::getpid();
     std::array<int, 2> ends{};
-    if (::pipe2(ends.data(), O_CLOEXEC) != 0) return failure(errno);
+    if (::pipe2(ends.data(), O_CLOEXEC) != 0) return cannot_run(path, errno);
     tether_ = {Descriptor{ends[0]}, Descriptor{ends[1]}};
     // The child reports a failure through a pipe, because vfork() shares no memory under emulators and sanitizers.
-    if (::pipe2(ends.data(), O_CLOEXEC) != 0) return failure(errno);
+    if (::pipe2(ends.data(), O_CLOEXEC) != 0) return cannot_run(path, errno);
     const Descriptor report{ends[0]};
     // posix_spawn() cannot ask for a signal at the parent's death, and fork() runs the handlers of all libraries.
     // NOLINTBEGIN(clang-analyzer-security.insecureAPI.vfork,clang-analyzer-unix.Vfork)
@@ -83,8 +97,9 @@ Result<void> Child::start(const std::string& path, std::vector<std::string> argu
     if (id == 0) {
         std::signal(SIGPIPE, SIG_DFL);
         ::pthread_sigmask(SIG_SETMASK, &none, nullptr);
-        if (::setpgid(0, 0) == 0 && ::prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && ::getppid() == parent &&
-            ::dup2(file.number(), STDIN_FILENO) >= 0) {
+        const bool has_group = standard == STDOUT_FILENO ? ::setsid() >= 0 : ::setpgid(0, 0) == 0;
+        if (has_group && ::prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && ::getppid() == parent &&
+            ::dup2(descriptor.number(), standard) >= 0) {
             // A sandbox may lack these calls, and the program must still run there.
             (void)(tether_own_group(tether_[0]) && tether_own_group(tether_[1]));
             ::syscall(SYS_close_range, STDERR_FILENO + 1, ends[1] - 1, 0);
@@ -101,7 +116,7 @@ Result<void> Child::start(const std::string& path, std::vector<std::string> argu
     ::close(ends[1]);
     while (::read(report.number(), &code, sizeof code) < 0 && errno == EINTR) {
     }
-    if (code != 0) return failure(code);
+    if (code != 0) return cannot_run(path, code);
     // Without this descriptor, wait() only notices the end later.
     ended_ = Descriptor{static_cast<int>(::syscall(SYS_pidfd_open, id, 0))};
     return ok();
@@ -116,6 +131,13 @@ std::optional<int> Child::wait(std::chrono::milliseconds at_most) {
     for (const Descriptor& end : tether_) ::fcntl(end.number(), F_SETFL, 0);
     id_ = -1;
     return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
+}
+
+void Child::terminate(std::chrono::milliseconds at_most) {
+    if (id_ <= 0) return;
+    ::kill(-id_, SIGTERM);
+    pollfd ended{ended_.number(), POLLIN, 0};
+    ::poll(&ended, 1, static_cast<int>(at_most.count()));
 }
 
 void Child::resume_parent_at(std::chrono::nanoseconds when) {

@@ -35,6 +35,11 @@ public:
     // Call it once. `arguments` begin with the program's name. Errors: kIo.
     Result<void> start(const std::string& path, std::vector<std::string> arguments, const Variables& variables,
                        std::string_view input);
+    // Like start(), but the program shares this process's input, and the result reads its output. The program has no
+    // terminal, because the kernel would suspend a background process that asks for a password there.
+    Result<Descriptor> start_for_output(const std::string& path, std::vector<std::string> arguments);
+    // Sends SIGTERM to the program's process group, and waits this long for the program. The destructor does the rest.
+    void terminate(std::chrono::milliseconds at_most);
     // Returns the exit status, or 128 plus the number of a signal. Returns nothing while the program runs.
     // Unless the status is 0, this kills the rest of the program's process group.
     std::optional<int> wait(std::chrono::milliseconds at_most);
@@ -43,6 +48,10 @@ public:
     void resume_parent_at(std::chrono::nanoseconds when);
 
 private:
+    // `descriptor` becomes the program's `standard` stream.
+    Result<void> launch(const std::string& path, std::vector<std::string> arguments, const Variables& variables,
+                        const Descriptor& descriptor, int standard);
+
     int id_ = -1;
     Descriptor ended_;
     std::array<Descriptor, 2> tether_;  // a pipe that kills the process group when it closes

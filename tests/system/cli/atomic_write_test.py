@@ -6,6 +6,7 @@ import os
 import signal
 import subprocess
 import unittest
+from pathlib import Path
 
 from lib import tiers
 from lib.harness import PATIENCE_S, SystemTest, run, spawn, wait_for
@@ -78,6 +79,34 @@ class AtomicWriteTest(SystemTest):
         )
         self.refused(result, 1, "line 3001 ", "nothing was written", "acknowledged 0 events")
         self.assertIn(self.status(result.err.split()[1]), ("aborting", "aborted"))
+        self.expect(b"")
+
+    def test_the_output_of_a_program_counts_only_after_status_0(self):
+        write = ("write", "s/t", "--atomic", "--")
+        for ending, status in (("exit 3", 3), ("kill -9 $$", 137), ("exec >&-; read rest; exit 4", 4)):
+            failed = self.cli(*write, "sh", "-c", f"printf 'one\\ntwo\\nthr'; {ending}")
+            self.refused(failed, 1, f"'sh' has failed with status {status}", "nothing was written")
+        self.refused(self.cli(*write, "no-such-program"), 2, "no executable file")
+        self.refused(self.cli(*write), 2, "name a program")
+        self.refused(self.cli("write", "s/t", "file", "--atomic", "--", "true"), 2, "either a file or a program")
+        script = Path(self.path("script"))
+        script.write_text("#!/no/such/shell\n")
+        script.chmod(0o700)
+        self.refused(self.cli(*write, str(script)), 1, "cannot run", "nothing was written")
+        self.expect(b"")
+        self.done(self.cli(*write, "sh", "-c", 'cat; printf "%s\\n" "$@"', "-", "[a,b]", "--header=c", stdin=b"in\n"))
+        self.expect(b"in\n[a,b]\n--header=c\n")
+
+    def test_a_failing_write_and_a_signal_end_the_program(self):
+        # The command's stderr ends only when the program and its child have gone too.
+        lasting = "trap 'echo cleaned >&2; exit' TERM; sleep 9999 & echo started >&2; echo bad; wait"
+        failed = self.cli("write", "s/t", "--atomic", "--key-regex", "^key", "--", "sh", "-c", lasting)
+        self.refused(failed, 1, "line 1 does not match", "cleaned", "nothing was written")
+        for number, code in ((signal.SIGTERM, 1), (signal.SIGKILL, -signal.SIGKILL)):
+            writer, _ = self.begin(b"", "--", "sh", "-c", lasting)
+            self.assertEqual(writer.stderr.readline(), b"started\n")
+            writer.send_signal(number)
+            self.finish(writer, b"", code, "nothing was written" if code == 1 else "")
         self.expect(b"")
 
     def test_interrupt_that_also_ends_the_input(self):
