@@ -157,7 +157,8 @@ private:
                 .copies_truncations = !arguments_.keep_truncated,
                 .finishes = arguments_.finish || arguments_.dry_run,
                 .is_dry_run = arguments_.dry_run,
-                .accepted = std::move(accepted)};
+                .accepted = std::move(accepted),
+                .copies_registry = arguments_.kafka.registry.has_value()};
     }
 
     Task<Result<void>> finish_at_once() {
@@ -247,7 +248,8 @@ void add_mirror_command(CLI::App& root, CommandLine& line) {
                       "Change nothing, and list what a finish would copy and what it would leave behind");
     command
         ->add_option("--accept", arguments->accepted,
-                     "Accept losses of these kinds: records, tombstones, retention, groups, settings, copies")
+                     "Accept losses of these kinds: records, tombstones, retention, groups, settings, copies, tables, "
+                     "topics, schemas")
         ->type_name("KIND,...")
         ->delimiter(',')
         ->check(CLI::IsMember(std::vector<std::string>{mirror::kLackNames.begin(), mirror::kLackNames.end()})

@@ -13,9 +13,19 @@
 namespace millrace::mirror {
 
 // A user accepts each kind on its own, so that an expected loss does not hide another.
-enum class Lack : std::uint8_t { kRecords, kTombstones, kRetention, kGroups, kSettings, kCopies };
-inline constexpr auto kLackNames =
-    std::to_array<std::string_view>({"records", "tombstones", "retention", "groups", "settings", "copies"});
+enum class Lack : std::uint8_t {
+    kRecords,
+    kTombstones,
+    kRetention,
+    kGroups,
+    kSettings,
+    kCopies,
+    kTables,
+    kTopics,
+    kSchemas
+};
+inline constexpr auto kLackNames = std::to_array<std::string_view>(
+    {"records", "tombstones", "retention", "groups", "settings", "copies", "tables", "topics", "schemas"});
 
 struct Account {
     std::set<std::string> copied;

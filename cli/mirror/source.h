@@ -52,6 +52,7 @@ struct Context {
     bool finishes = false;    // the command has --finish or --dry-run
     bool is_dry_run = false;  // the loop calls only refresh() and account(), once, and they change nothing
     std::set<Lack> accepted{};
+    bool copies_registry = false;
 };
 
 // The loop makes one call at a time, except for progress() and close(). It repeats a failed call, and ends the

@@ -2,6 +2,7 @@
 #include "cli/mirror/streams.h"
 
 #include "cli/mirror/copy_calls.h"
+#include "cli/mirror/left_behind.h"
 #include "cli/mirror/positions.h"
 #include "cli/mirror/stream_copy.h"
 #include "common/runtime/at_once.h"
@@ -54,11 +55,13 @@ public:
         if (progress().empty())
             co_return Error{ErrorCode::kNotFound, "no stream matches. Check --streams, and copy topics with --topics"};
         MR_CO_TRY(const Listing listing, co_await list_scopes_of(sides_.source.controller, patterns_));
+        LeftBehind left{sides_.source, sides_.context, patterns_, account};
+        for (const auto& [scope, names] : listing) MR_CO_TRY_VOID(co_await left.add_scope(scope, names));
         for (const auto& [from, copy] : copies_) {
             if (copy.is_running()) account.copied.insert("the stream " + from.to_string());
-            if (leaves_out(from, copy)) account.remarks.insert(on_topic(from));
+            if (leaves_out(from, copy)) MR_CO_TRY_VOID(co_await left.add_topic(from, on_topic(from)));
         }
-        account.remarks.insert("a mirror copies no tables, watermarks or open transactions");
+        account.remarks.insert("a mirror copies no watermarks or open transactions");
         co_return co_await positions_.copy_all(listing, account);
     }
 
