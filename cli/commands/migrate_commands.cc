@@ -65,7 +65,6 @@ struct Tool {
     bool force = false;
     bool dry_run = false;
     bool verify = false;
-    bool skips_offsets = false;
     std::string new_directory;  // of a recovered standalone server
     bool uses_only_storage = false;
     std::shared_ptr<metadata::KnownAddresses> addresses = std::make_shared<metadata::KnownAddresses>();
@@ -190,7 +189,6 @@ Task<Result<void>> recover_action(Runtime runtime, metadata::MetadataStore* sess
     };
     migrate::RecoverRequest request{tool.settings.cluster_request(), tool.settings.log.given(), tool.verify, print};
     request.node_directories = tool.node_directories;
-    request.skips_offsets = tool.skips_offsets;
     for (const std::string& directory : tool.node_directories) {
         if (!co_await run_blocking(runtime.blocking, [&directory] { return is_served(directory); })) continue;
         co_return Error{ErrorCode::kInUse, "a server is running on '" + directory + "'. Stop all nodes first"};
@@ -276,8 +274,8 @@ void add_recover_command(CLI::App& admin, CommandLine& line) {
     command->add_flag("--dry-run", tool->dry_run, "Only print the report; needs no ZooKeeper and changes nothing");
     command->add_flag("--verify", tool->verify,
                       "Read all objects, and report damaged ones; a dry run then exits with 1");
-    command->add_flag("--skip-offsets", tool->skips_offsets,
-                      "Leave a gap in the offsets of topics even if the logs are whole");
+    command->add_flag("--skip-offsets")
+        ->description("Has no effect; every recovery leaves a gap in the offsets of topics");
     command
         ->add_option(
             "--node-dir", tool->node_directories,

@@ -6,10 +6,12 @@
 
 #include <algorithm>
 #include <iterator>
+#include <set>
 #include <utility>
 
 #include "common/base/text.h"
 #include "common/cluster/settings.h"
+#include "common/model/copy.h"
 #include "common/model/offset_gap.h"
 #include "controller/backup/metadata_copy.h"
 #include "controller/retention/hold.h"
@@ -236,8 +238,7 @@ private:
             const ContainerId id{static_cast<std::uint32_t>(number)};
             MR_CO_TRY_VOID(co_await find_raised_starts(*storage_, id, by_container[number], containers_[number].image));
             apply_states(by_container[number], now_ms, containers_[number].image);
-            if (coverage[number] != controller::backup::LogCoverage::kWhole || request_.skips_offsets)
-                note_doubt(containers_[number].image);
+            note_doubt(containers_[number].image);
             report_leftovers(number, kept_leftovers(listing[number], containers_[number].image));
         }
         settle_kept_offsets(now_ms);
@@ -250,26 +251,35 @@ private:
         add_empty_row(container::kDoubtNote, image);
     }
 
-    // Only the operator knows whether a cluster has gone on from these logs, on another copy of the storage.
+    // A whole log does not prove that its offsets are the last: a cluster may have gone on from it, after an earlier
+    // recovery or on other disks.
     void settle_kept_offsets(std::int64_t now_ms) {
+        using Kind = container::PartitionChange::Kind;
         std::size_t count = 0;
         for (SalvagedContainer& one : containers_) {
             if (one.image.first_new_offset > 0) continue;
+            std::set<container::SegmentKey> copies;
+            for (const container::SnapshotSegment& row : one.image.segments) {
+                if (is_copy(row.policy)) copies.insert(row.key);
+            }
             container::Partitions& partitions = one.image.topics.partitions;
             for (const auto& [name, partition] : partitions.all()) {
                 if (partition.open.empty()) continue;
-                ++count;
-                const container::RecordOffset behind{offset_behind_gap(partition.end.number(), now_ms)};
-                if (request_.skips_offsets) partitions.skip_to(name, behind);
+                // A mirror continues its copy at the source's offsets, so that gap waits for the finish.
+                const bool waits = copies.contains(partition.open.front().key);
+                if (!waits) ++count;
+                partitions.change(name,
+                                  {.kind = waits ? Kind::kOweGap : Kind::kSkip,
+                                   .number = partition.changes,
+                                   .start = partition.end,
+                                   .end = container::RecordOffset{offset_behind_gap(partition.end.number(), now_ms)}},
+                                  now_ms);
             }
         }
         if (count == 0) return;
-        const std::string how = request_.skips_offsets
-                                    ? "at least " + std::to_string(kRecoveryOffsetGap) + " higher"
-                                    : "without a gap. Recover with --skip-offsets if any cluster has taken records "
-                                      "since these directories were written, as after an earlier recovery from them";
-        report_.findings.push_back(
-            {"topics", "the offsets of " + counted(count, "partition") + " with whole logs go on " + how});
+        report_.findings.push_back({"topics", "the offsets of " + counted(count, "partition") +
+                                                  " with whole logs go on at least " +
+                                                  std::to_string(kRecoveryOffsetGap) + " higher"});
     }
 
     void hold_retention(controller::backup::Tree& nodes) {

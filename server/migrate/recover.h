@@ -44,7 +44,6 @@ struct RecoverRequest {
     std::vector<std::string> node_directories{};
     bool force = false;                          // takes the storage even from nodes that still run
     std::shared_ptr<keyvalue::Engine> engine{};  // opens the metadata of standalone servers
-    bool skips_offsets = false;                  // topics get their gap even with whole logs
 };
 
 // Without a session it only reports, and changes nothing. A call that fails or is killed can be repeated.

@@ -128,9 +128,6 @@ class RecoveryTest(RemedyCase, ClusterCase):
     def old_disks(self):
         return " ".join(f"--node-dir {node.directory}" for node in self.lost.nodes.values())
 
-    def end_offsets(self):
-        return sum(one["end_offset"] for one in self.json("stream", "describe", STREAM)["topic"]["partitions"])
-
     def test_a_topic_skips_the_offsets_of_lost_records(self):
         self.acknowledged[STREAM] = self.lose_a_topic()
         self.assertIn("4294967296 higher", self.recover())
@@ -138,18 +135,9 @@ class RecoveryTest(RemedyCase, ClusterCase):
         self.count()
         self.expect_gaps(STREAM, 200)
 
-    @tiers.night
-    def test_a_topic_keeps_its_offsets_with_the_old_disks(self):
+    def test_a_topic_skips_offsets_with_the_old_disks_too(self):
         self.lose_a_topic()
-        self.assertIn("--skip-offsets", self.recover(recover_options=self.old_disks()))
-        self.write()
-        self.count()
-        self.assertEqual(self.end_offsets(), 600)
-
-    @tiers.night
-    def test_a_topic_skips_offsets_with_the_old_disks_on_request(self):
-        self.lose_a_topic()
-        self.recover(recover_options=self.old_disks() + " --skip-offsets")
+        self.assertIn("whole logs go on at least 4294967296 higher", self.recover(recover_options=self.old_disks()))
         self.write()
         self.count()
         self.expect_gaps(STREAM, 200)
