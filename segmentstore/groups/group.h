@@ -73,6 +73,7 @@ public:
     Head head() const;
     std::string_view state() const;
     DescribeGroupsResponse::Group describe() const;
+    std::optional<std::set<std::string>> subscriptions() const;
     void join(const JoinGroupRequest& request, const Origin& origin, StepInputs& inputs, const Context& context);
     void sync(SyncGroupRequest request, Ticket ticket, const Context& context);
     Code heartbeat(const Claim& claim, StepInputs& inputs, const Context& context);
@@ -133,7 +134,6 @@ private:
         bool has_owner = false;
     };
 
-    std::optional<std::set<std::string>> subscriptions() const;
     void convert(Membership members, ServerAssignment server_assignment);
     void return_to_classic(const Context& context);
     BeatReply begin_server_assignment(GroupType wanted, const Beat& beat, const Origin& origin, StepInputs& inputs,

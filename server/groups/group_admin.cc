@@ -42,11 +42,15 @@ Result<void> check_owner(const Caller& caller, const std::string& user, const re
     return refuse_group_call(caller, resource, caller.identity->why_not_owner(resource));
 }
 
-// The group's total lag stays.
+// The group's total lag stays, unless it counts a topic without offsets: a member needs no permission to name one.
 void hide_unreadable_topics(const Caller& caller, records::KafkaGroups& reply) {
     for (records::KafkaGroup& group : *reply.mutable_groups()) {
         auto& topics = *group.mutable_topics();
         const auto is_hidden = [&](const auto& one) { return !may_read_topic(caller, group.scope(), one.name()); };
+        if (std::ranges::any_of(topics, [&](const auto& one) { return one.id() == 0 && is_hidden(one); })) {
+            group.set_lag(0);
+            group.set_lag_unknown(true);
+        }
         topics.erase(std::remove_if(topics.begin(), topics.end(), is_hidden), topics.end());
     }
 }

@@ -27,7 +27,7 @@ constexpr std::chrono::minutes kSweepPauseMax{2};
 void publish_group_lags(const std::vector<std::pair<telemetry::Labels, double>>& series) {
     telemetry::replace_gauges(
         "millrace_groups_lag_records",
-        "Records behind the committed offsets of a Kafka group that this node coordinates; all but "
+        "Records in the topics of a Kafka group that this node coordinates, and that it has not committed; all but "
         "the 1,000 largest lags count as `other`",
         series);
 }
@@ -101,6 +101,15 @@ groups::Refusal change_group(groups::Group& group, const GroupsRequest& request,
     return {edits.empty() && !group.exists() ? Code::kGroupIdNotFound : Code::kNone};
 }
 
+// The topics that the members read, and in which the group has committed nothing.
+std::set<std::string> uncommitted_topics(const groups::Group& group) {
+    if (group.type() == groups::GroupType::kShare) return {};
+    std::set<std::string> names = group.subscriptions().value_or(std::set<std::string>{});
+    for (const auto& [id, offsets] : group.offsets()) names.erase(offsets.name);
+    std::erase_if(names, [](const std::string& name) { return !check_topic_name(name); });
+    return names;
+}
+
 records::KafkaGroup to_record(const groups::GroupKey& key, const groups::Group& group) {
     const groups::Head head = group.head();
     records::KafkaGroup record = to_terms(key, group);
@@ -132,20 +141,26 @@ records::KafkaGroup to_record(const groups::GroupKey& key, const groups::Group& 
         readers.erase(topic.name());
     };
     for (const auto& [id, offsets] : group.offsets()) add_topic(id, offsets);
+    for (const std::string& name : uncommitted_topics(group)) readers.try_emplace(name);
     while (!readers.empty()) add_topic(0, {readers.begin()->first});
     return record;
 }
 
-// Returns the partition's lag, or -1.
+// Returns the partition's lag, or -1. Without an offset, only the consumer knows where it begins, so all records count.
 std::int64_t add_lag(records::KafkaGroup& group, const TopicEnds::Found& topic, std::int32_t index,
                      std::int64_t offset) {
-    if (offset < 0) return -1;
     const std::int64_t lag = topic.lag(index, offset);
     if (lag < 0)
         group.set_lag_unknown(true);
     else
         group.set_lag(group.lag() + lag);
     return lag;
+}
+
+// While a group has offsets in a deleted topic, its members may already read a new one of that name.
+void check_measurable(records::KafkaGroup& group, const TopicEnds::Found& topic, std::uint64_t topic_id) {
+    if (topic.is_deleted ? topic_id != 0 && group.member_count() > 0 : topic.partitions.empty())
+        group.set_lag_unknown(true);
 }
 
 Error unavailable_groups(const Failure& failure) {
@@ -224,18 +239,20 @@ Task<void> LocalGroups::add_lags(records::KafkaGroup& group) {
     co_await ends.load(Deadline::after(shared_.main.clock, kLagLimit));
     for (auto& topic : std::exchange(*group.mutable_topics(), {})) {
         const TopicEnds::Found& found = ends.find({group.scope(), topic.name(), topic.id()});
+        const bool is_shared = group.nonce() != 0;
+        if (!is_shared) check_measurable(group, found, topic.id());
         if (found.is_deleted) continue;
-        // A share group also has the partitions that were added later, and only its queues know the lag.
-        if (group.nonce() != 0) {
-            std::set<std::int32_t> known;
-            for (const auto& one : topic.partitions()) known.insert(one.index());
-            for (std::int32_t index = 0; index < std::ssize(found.partitions); ++index) {
-                if (!known.contains(index)) add_partition(topic, index, 0);
-            }
+        // A share group reads added partitions from their beginning, and only its queues know the lag.
+        std::set<std::int32_t> known;
+        for (const auto& one : topic.partitions()) known.insert(one.index());
+        for (std::int32_t index = 0; index < std::ssize(found.partitions); ++index) {
+            if (!known.contains(index)) add_partition(topic, index, is_shared ? 0 : -1);
         }
+        std::sort(topic.mutable_partitions()->pointer_begin(), topic.mutable_partitions()->pointer_end(),
+                  [](const auto* a, const auto* b) { return a->index() < b->index(); });
         for (auto& one : *topic.mutable_partitions()) {
             one.set_end(found.end(one.index()));
-            if (group.nonce() == 0) one.set_lag(add_lag(group, found, one.index(), one.offset()));
+            if (!is_shared) one.set_lag(add_lag(group, found, one.index(), one.offset()));
         }
         group.add_topics()->Swap(&topic);
     }
@@ -249,6 +266,7 @@ Task<records::KafkaGroups> LocalGroups::list(std::string scope, std::chrono::sec
     const auto want = [&](const groups::GroupKey& key, const groups::Group& group) {
         for (const auto& [id, offsets] : group.offsets()) ends.want({key.scope, offsets.name, id});
         for (const auto& [id, starts] : group.starts()) ends.want({key.scope, starts.name, id});
+        for (const std::string& name : uncommitted_topics(group)) ends.want({key.scope, name, 0});
     };
     // Only the second walk waits for proofs, and reports failures.
     const MonotonicTime loaded_by = shared_.main.clock.now() + std::chrono::seconds{1};
@@ -270,15 +288,19 @@ Task<records::KafkaGroups> LocalGroups::list(std::string scope, std::chrono::sec
             else
                 add_named(record, id, starts.name);
         }
-        for (const auto& [id, offsets] : group.offsets()) {
+        const auto add_topic = [&](std::uint64_t id, const groups::TopicOffsets& offsets) {
             const TopicEnds::Found& found = ends.find({key.scope, offsets.name, id});
-            if (found.is_deleted) {
-                orphans.emplace(key.scope, key.id, id);
-                continue;
-            }
+            check_measurable(record, found, id);
+            if (found.is_deleted && id != 0) orphans.emplace(key.scope, key.id, id);
+            if (found.is_deleted) return;
             add_named(record, id, offsets.name);
             for (const auto& [index, offset] : offsets.partitions) add_lag(record, found, index, offset.offset);
-        }
+            for (std::int32_t index = 0; index < std::ssize(found.partitions); ++index) {
+                if (!offsets.partitions.contains(index)) add_lag(record, found, index, -1);
+            }
+        };
+        for (const auto& [id, offsets] : group.offsets()) add_topic(id, offsets);
+        for (const std::string& name : uncommitted_topics(group)) add_topic(0, {name});
     };
     for (Loop* const loop : shared_.loops) {
         const Failure failure =

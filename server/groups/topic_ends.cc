@@ -54,6 +54,9 @@ Task<void> TopicEnds::load(Deadline deadline) {
         const auto& [scope, name, id] = key;
         Result<TopicHandle> topic = TopicHandle{};
         if (!deadline.passed(shared_.main.clock)) topic = co_await shared_.topics.find(scope, name);
+        // Members may subscribe to any names, and no offset depends on this answer.
+        found.is_deleted = id == 0 && !topic && topic.error().is(ErrorCode::kNotFound);
+        if (found.is_deleted) continue;
         if (!topic || !*topic || (id != 0 && id != topic.value()->id)) {
             described.insert(key);
             continue;

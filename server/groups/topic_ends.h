@@ -22,7 +22,7 @@ public:
         std::int64_t end(std::int32_t index) const;
         std::int64_t lag(std::int32_t index, std::int64_t offset) const;
 
-        bool is_deleted = false;  // by the metadata store's word, and never by a cache's
+        bool is_deleted = false;  // for a key with an id, by the metadata store's word, and never by a cache's
         std::vector<records::KafkaGroups::Ends> partitions;
     };
 

@@ -328,7 +328,7 @@ TEST_P(KafkaGroups, AnOperatorSeesTheLagAndResetsAnEmptyGroup) {
     EXPECT_EQ(group.lag(), 3);
     ASSERT_EQ(group.topics(0).partitions_size(), 2);
     EXPECT_EQ(group.topics(0).partitions(1).member(), worker.member);
-    EXPECT_EQ(group.topics(0).partitions(1).lag(), -1);
+    EXPECT_EQ(group.topics(0).partitions(1).lag(), 0);
     world_.run_for(11s);
     EXPECT_THAT(telemetry::render(), HasSubstr(R"(millrace_groups_lag_records{group="kafka/g",kind="kafka"} 3)"));
     EXPECT_TRUE(admin(Admin::RESET, "g").error().is(ErrorCode::kFailedPrecondition));
@@ -345,6 +345,43 @@ TEST_P(KafkaGroups, AnOperatorSeesTheLagAndResetsAnEmptyGroup) {
     reset.add_topics()->set_name("t");
     EXPECT_TRUE(admin(Admin::RESET, "new", reset).ok());
     EXPECT_EQ(offset_of(client, "new"), 4);
+}
+
+TEST_P(KafkaGroups, TheLagCountsPartitionsWithoutACommit) {
+    start();
+    Client& client = connect();
+    create(client, "t", 2);
+    produce(client, "t", batch_of({"a", "b", "c", "d"}));
+    lead(client, "live");
+    ASSERT_EQ(commit(client, commit_request("partial", {"", -1}, 0, "t", 1)), Code::kNone);
+    const records::KafkaGroups all = admin(Admin::LIST, "").value();
+    ASSERT_EQ(all.groups_size(), 2);
+    world_.run_for(11s);
+    for (const records::KafkaGroup& group : all.groups()) {
+        EXPECT_TRUE(group.lag() == 4 && !group.lag_unknown()) << group.id();
+        ASSERT_EQ(group.topics_size(), 1) << group.id();
+        const records::KafkaGroup shown = admin(Admin::DESCRIBE, group.id()).value().groups(0);
+        EXPECT_TRUE(shown.lag() == 4 && !shown.lag_unknown()) << group.id();
+        EXPECT_EQ(shown.topics(0).partitions(0).offset(), -1);
+        EXPECT_EQ(shown.topics(0).partitions(0).lag(), 4);
+        EXPECT_THAT(telemetry::render(),
+                    HasSubstr("millrace_groups_lag_records{group=\"kafka/" + group.id() + "\",kind=\"kafka\"} 4"));
+    }
+}
+
+TEST_P(KafkaGroups, ASubscriptionDoesNotRevealTheSizeOfAForbiddenTopic) {
+    set_users({"root:prn::*,READ_UPDATE", "ann:prn::/scope:kafka/reader-group:a*,READ"});
+    start();
+    Client& root = connect_as("root");
+    create(root, "t", 2);
+    produce(root, "t", batch_of({"a"}));
+    lead(connect_as("ann"), "a");
+    for (const Admin::Action action : {Admin::LIST, Admin::DESCRIBE}) {
+        const std::string id = action == Admin::LIST ? "" : "a";
+        EXPECT_EQ(admin(action, id, {}, "root").value().groups(0).lag(), 1);
+        const records::KafkaGroup shown = admin(action, id, {}, "ann").value().groups(0);
+        EXPECT_TRUE(shown.lag() == 0 && shown.lag_unknown() && shown.topics().empty());
+    }
 }
 
 TEST_P(KafkaGroups, AnswersForSeveralGroupsInOneRequest) {

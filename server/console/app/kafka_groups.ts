@@ -81,17 +81,20 @@ export async function worstKafkaLag({ scope, stream, topic }: Stream): Promise<K
   let records = 0;
   // A listed lag covers all topics of its group, so it bounds the lag in this one.
   for (const group of groups) {
-    if (group.lag_records <= records) break;
+    if (group.lag_records <= records) return { groups: total, records };
     const parts =
       group.topics.length > 1
         ? (await api.kafkaGroup(group)).partitions.filter((one) => one.topic === topic?.name)
         : [group];
+    if (parts.some((one) => one.lag_records === null)) return { groups: total };
     records = Math.max(
       records,
       sum<{ lag_records: number | null }>(parts, (one) => one.lag_records ?? 0),
     );
   }
-  return { groups: total, records };
+  // A group beyond this page may be further behind, unless the last one's lag rules that out.
+  const isComplete = total === groups.length || (groups[groups.length - 1]?.lag_records ?? 0) <= records;
+  return isComplete ? { groups: total, records } : { groups: total };
 }
 
 function queueTiles({ scope, queue, settings = {}, lag_unknown }: KafkaGroupDetails): HTMLElement[] {
