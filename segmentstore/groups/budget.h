@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Bounds the memory of all Kafka groups in a process, and each scope's part of it. Only growth is refused: a node loads
-// the groups of every container that it gets. Offsets outlast their clients by days, so they have an account of their
+// the groups of every container that it gets. Offsets outlast their clients, so they have an account of their
 // own, and always leave room for members and transactions. Any thread.
 #pragma once
 
@@ -35,16 +35,22 @@ public:
     Room room_for(const std::string& scope, Weight group) const;
     void change(const std::string& scope, Weight before, Weight after);
     std::size_t used() const;
-    // Empty unless the node, or one of its scopes, has used 80 % of the room for new groups or members.
+    // Whether the scope's new groups will soon be refused their offsets.
+    bool is_short(const std::string& scope) const;
+    // Sets, by scope, the weight of the offsets that would give way to new ones.
+    void set_unused(std::map<std::string, std::size_t> weights);
+    // Empty unless the node, or one of its scopes, has used 80 % of the room for new groups or members. Unused offsets
+    // do not count.
     std::string warning() const;
 
 private:
-    Room room_within(std::size_t bytes, Weight scope, Weight group) const MR_REQUIRES(mutex_);
+    static Room room_within(std::size_t bytes, Weight used, Weight scope, Weight group);
 
     const std::size_t bytes_max_;
     mutable Mutex mutex_;
     Weight used_ MR_GUARDED_BY(mutex_);
     std::map<std::string, Weight> scopes_ MR_GUARDED_BY(mutex_);
+    std::map<std::string, std::size_t> unused_ MR_GUARDED_BY(mutex_);
 };
 
 }  // namespace millrace::kafka::groups

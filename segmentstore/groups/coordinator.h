@@ -83,6 +83,7 @@ public:
     // The other calls need a coordinator that is loaded and not stopped.
 
     Time now() const;
+    const Rules& rules() const { return rules_; }
 
     // Runs one step, also on a group that does not exist. A client may see its result once the dependency is settled.
     // That covers all members, and the offsets only if `sees_offsets` is set, so heartbeats do not wait for commits.

@@ -24,7 +24,7 @@ protected:
         ContainerTest::TearDown();
     }
     void start() {
-        coordinator = Coordinator::start(runtime, {std::shared_ptr<void>{}, container.get()}, credits, budget, {0s});
+        coordinator = Coordinator::start(runtime, {std::shared_ptr<void>{}, container.get()}, credits, budget, rules);
         world.run_until([this] { return coordinator->is_loaded() || coordinator->trouble(); }, 10s);
     }
     void stop() {
@@ -140,6 +140,7 @@ protected:
     storage::FakeStorage storage;
     const Runtime runtime = world.add_node("a").runtime();
     Budget budget{64 << 20};
+    Rules rules{0s};
     std::shared_ptr<Coordinator> coordinator;
     Code last_code{};
     container::Dependency fetched;
@@ -228,6 +229,7 @@ TEST_F(CoordinatorTest, NobodyExpiresWhileTheDiskIsFull) {
 }
 
 TEST_F(CoordinatorTest, OnlyRunningTimeCountsTowardsExpiry) {
+    rules.keeps_offsets = false;
     commit("g", 1);
     stop();
     world.run_for(24h * 30);
@@ -345,6 +347,12 @@ TEST_F(CoordinatorTest, IdleOffsetsLeaveRoomForMembersAndIdsAndWarnFirst) {
     EXPECT_EQ(budget.warning(), "");
     EXPECT_EQ(fill(57), Code::kNone);
     EXPECT_NE(budget.warning(), "");
+    budget.set_unused({{"s", 2 << 20}});
+    EXPECT_EQ(budget.warning(), "");
+    EXPECT_FALSE(budget.is_short("s"));
+    EXPECT_EQ(fill(66), Code::kNone);
+    EXPECT_TRUE(budget.is_short("s"));
+    EXPECT_FALSE(budget.is_short("other"));
     EXPECT_EQ(fill(70), Code::kInvalidCommitOffsetSize);
     // A failover may bring more than the node would have admitted.
     EXPECT_EQ(fill(120), Code::kInvalidCommitOffsetSize);

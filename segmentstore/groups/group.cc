@@ -135,30 +135,40 @@ void Group::tick(const Context& context) {
     if (context.now < check_at_) return;
     check_at_ = context.now + kExpiryCheckEvery;
     expire_pending(context);
-    // A transaction's reader has begun at these offsets, and needs them again after an abort.
-    if (!has_open_transaction()) expire_offsets(context);
+    if (!context.rules.keeps_offsets) expire_offsets(context);
     const bool has_rested = context.now >= head().empty_since + kExpiryCheckEvery;
     if (is_unused() && settings_.empty() && has_rested) (void)remove();
 }
 
-void Group::expire_offsets(const Context& context) {
+UnusedOffsets Group::unused_offsets(const Rules& rules, Time now) const {
     const Head head = this->head();
     const bool is_empty = head.phase == Phase::kEmpty;
-    if (!is_empty && head.phase != Phase::kStable) return;
-    const Time limit = context.now - context.rules.offset_retention - repeat_after(context.rules);
-    if (is_empty && head.empty_since > limit && !MR_MUTANT("groups.expire_by_commit_alone")) return;
-    std::vector<PartitionKey> old;
+    // A transaction's reader has begun at these offsets, and needs them again after an abort.
+    if ((!is_empty && head.phase != Phase::kStable) || has_open_transaction()) return {};
+    const Time limit = now - rules.offset_retention - repeat_after(rules);
+    if (is_empty && head.empty_since > limit && !MR_MUTANT("groups.expire_by_commit_alone")) return {};
+    UnusedOffsets unused{.idle_for = is_empty ? now - head.empty_since : Time{0}};
     for (const auto& [topic_id, topic] : offsets_) {
         for (const auto& [index, offset] : topic.partitions) {
-            if (offset.committed_at <= limit) old.push_back({topic_id, index});
+            unused.idle_for = std::min(unused.idle_for, now - offset.committed_at);
+            if (offset.committed_at <= limit) unused.partitions.push_back({topic_id, index});
         }
     }
-    const auto read = old.empty() ? std::nullopt : subscriptions();
-    if (!read) return;
+    const auto read = unused.partitions.empty() ? std::nullopt : subscriptions();
+    if (!read) return {};
+    std::erase_if(unused.partitions, [&](PartitionKey one) { return read->contains(offsets_.at(one.topic_id).name); });
+    for (const PartitionKey& partition : unused.partitions) unused.weight += weight_of(*find(partition));
+    if (unused.idle_for >= now - limit && settings_.empty()) unused.weight = lasting_weight();
+    return unused;
+}
+
+std::size_t Group::expire_offsets(const Context& context, const std::function<bool(PartitionKey)>& picks) {
+    std::vector<PartitionKey> old = unused_offsets(context.rules, context.now).partitions;
+    if (picks) std::erase_if(old, std::not_fn(picks));
     std::ranges::reverse(old);  // so that no erasure moves the next ones
-    for (const PartitionKey& partition : old) {
-        if (!read->contains(offsets_.at(partition.topic_id).name)) erase(partition);
-    }
+    for (const PartitionKey& partition : old) erase(partition);
+    if (!old.empty() && is_unused() && settings_.empty()) (void)remove();
+    return old.size();
 }
 
 Change Group::take_change() {

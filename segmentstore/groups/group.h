@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <optional>
 #include <span>
@@ -40,6 +41,13 @@ struct Refusal {
 
     Code code = Code::kNone;
     const char* why = "";  // empty if the code says it
+};
+
+// The offsets of a group that nobody has used for Rules::offset_retention.
+struct UnusedOffsets {
+    std::vector<PartitionKey> partitions{};
+    std::size_t weight = 0;  // their part of Group::lasting_weight()
+    Time idle_for{0};        // since the group's last member or commit
 };
 
 class Group {
@@ -100,6 +108,9 @@ public:
     Code remove();
     // Drops the offsets or the starts of a topic, and the group too if it has nothing else.
     void forget_topic(std::uint64_t topic_id);
+    UnusedOffsets unused_offsets(const Rules& rules, Time now) const;
+    // Drops the unused offsets, or those that `picks`, and the group too if it has nothing else. Returns their number.
+    std::size_t expire_offsets(const Context& context, const std::function<bool(PartitionKey)>& picks = {});
 
     // Begins or ends a transaction here. An older number changes nothing; a begin then gets kInvalidTxnState.
     Code perform(const TransactionMarker& marker, const Context& context);
@@ -149,7 +160,6 @@ private:
     void erase(PartitionKey partition);
     // Frees the spare capacity that the change has left, which no weight counts.
     void pack(const Change& change);
-    void expire_offsets(const Context& context);
     void set_pending(std::int64_t producer, std::optional<Pending> pending);
     // A later commit or deletion wins over a pending offset, as in Kafka.
     void supersede(std::span<const OffsetEdit> edits);

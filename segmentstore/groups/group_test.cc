@@ -244,7 +244,26 @@ TEST_F(KafkaGroup, DeletesOnlyTheOffsetsThatNoMemberReads) {
     EXPECT_EQ(remove_offset("u", {2, 0}), Code::kNonEmptyGroup);
 }
 
-TEST_F(KafkaGroup, OffsetsExpireOnlyAfterAWeekWithoutUse) {
+TEST_F(KafkaGroup, UnusedOffsetsStayUntilTheyArePicked) {
+    rules.offset_retention = 1h;
+    commit({}, {1});
+    commit({}, {1}, "u", {2, 0});
+    EXPECT_EQ(group.expire_offsets(context()), 0u);
+    pass(3h);
+    const UnusedOffsets unused = group.unused_offsets(rules, now);
+    EXPECT_EQ(unused.partitions.size(), 2u);
+    EXPECT_EQ(unused.weight, group.lasting_weight());
+    EXPECT_EQ(unused.idle_for, 3h);
+    EXPECT_EQ(group.expire_offsets(context(), [](PartitionKey one) { return one.topic_id == 2; }), 1u);
+    commit({}, {1}, "t", {1, 1});
+    EXPECT_EQ(group.unused_offsets(rules, now).idle_for, 0h) << "a group that still commits goes last";
+    form({{}});
+    EXPECT_EQ(group.expire_offsets(context()), 0u);
+    EXPECT_NE(group.find({1, 0}), nullptr);
+}
+
+TEST_F(KafkaGroup, OffsetsExpireOnlyAfterTheGivenTimeWithoutUse) {
+    rules.keeps_offsets = false;
     rules.offset_retention = 7h;
     const auto all = form({{}});
     commit(all[0], {1});
@@ -261,6 +280,7 @@ TEST_F(KafkaGroup, OffsetsExpireOnlyAfterAWeekWithoutUse) {
 
 TEST_F(KafkaGroup, TheTestOfExpiryNoticesAPlantedMistake) {
     const sim::ScopedMutant mutant{"groups.expire_by_commit_alone"};
+    rules.keeps_offsets = false;
     rules.offset_retention = 1h;
     const auto all = form({{}});
     commit(all[0], {1});
@@ -271,6 +291,7 @@ TEST_F(KafkaGroup, TheTestOfExpiryNoticesAPlantedMistake) {
 }
 
 TEST_F(KafkaGroup, ARepeatedCommitIsRarelyStoredAndNeverExpires) {
+    rules.keeps_offsets = false;
     for (Time spent{0}; spent < 24h * 8; spent += 5min) {
         ASSERT_EQ(commit({}, {7}), Code::kNone);
         pass(5min);

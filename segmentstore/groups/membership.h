@@ -35,6 +35,8 @@ struct Rules {
     // The bounds of a member's session timeout.
     Time session_min = std::chrono::seconds{6};
     Time session_max = std::chrono::minutes{30};
+    // Whether unused offsets outlast offset_retention, until somebody calls Group::expire_offsets().
+    bool keeps_offsets = true;
 };
 
 // The circumstances of one step.

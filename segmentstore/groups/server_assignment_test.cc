@@ -108,6 +108,7 @@ TEST_F(KafkaAssignment, AStaticMemberKeepsItsPartitionsForOneSession) {
 }
 
 TEST_F(KafkaAssignment, OffsetsExpireOnlyAWeekAfterTheLastMember) {
+    rules.keeps_offsets = false;
     join("a");
     ASSERT_EQ(commit({"a", {}, 1}), Code::kNone);
     now += std::chrono::days{30};

@@ -22,10 +22,10 @@ std::shared_ptr<groups::Coordinator> coordinator_of(Loop& loop, const ContainerH
     if (!slot) {
         loop.shared.has_coordinators = true;
         const Options& options = loop.shared.options;
-        slot = groups::Coordinator::start(
-            loop.runtime, container, loop.shard.credits(), loop.shared.group_budget,
-            {options.group_delay, options.offset_retention, options.session_min, options.session_max},
-            loop.marker_channel);
+        slot = groups::Coordinator::start(loop.runtime, container, loop.shard.credits(), loop.shared.group_budget,
+                                          {options.group_delay, options.offset_retention, options.session_min,
+                                           options.session_max, options.keeps_offsets},
+                                          loop.marker_channel);
     }
     return slot;
 }

@@ -424,6 +424,7 @@ Task<void> LocalGroups::sweep() {
     Clock& clock = shared_.main.clock;
     std::set<Orphan> suspects;
     bool has_published = false;
+    MonotonicTime expired_at = clock.now();
     for (std::chrono::nanoseconds pause = kSweepEvery; !gate_.closed();) {
         co_await closing_.wait_until(clock, clock.now() + pause);
         if (gate_.closed()) co_return;
@@ -432,6 +433,11 @@ Task<void> LocalGroups::sweep() {
         const MonotonicTime began = clock.now();
         std::set<Orphan> orphans;
         co_await queues_->sweep();
+        if (began >= expired_at + groups::kExpiryCheckEvery) {
+            expired_at = began;
+            co_await expire_offsets_of_deleted_records();
+        }
+        co_await expire_offsets_for_room();
         records::KafkaGroups all = co_await list("", kSweepLagLimit, orphans);
         std::string damage;
         if (!all.troubles().empty()) damage = co_await find_damage();

@@ -4,7 +4,7 @@
 //   - It shows and changes them for GroupAdmin, on this node or another.
 //   - It runs subrequests on the loops of their containers, also for the queues.
 //   - At intervals it loads the groups of new containers, publishes their lag, and drops the offsets of deleted topics.
-// local_transactions.cc has the part for transactions.
+// local_transactions.cc has the part for transactions, and offset_expiry.cc lets unused offsets expire.
 // Thread rule: the main loop. Lifetime: close() must have completed before destruction.
 #pragma once
 
@@ -63,6 +63,13 @@ private:
     Task<Result<records::KafkaGroups>> find_time(records::KafkaGroupsRequest request);
     Task<std::string> find_damage();
     Task<void> sweep();
+
+    using UnusedVisitor =
+        std::function<void(const groups::GroupKey&, const groups::Group&, const groups::UnusedOffsets&)>;
+    // Visits the loaded groups that have unused offsets, each on its own loop.
+    Task<void> visit_unused(UnusedVisitor visitor);
+    Task<void> expire_offsets_of_deleted_records();
+    Task<void> expire_offsets_for_room();
 
     Task<records::KafkaGroups> list_transactions(std::string scope);
     Task<Result<records::KafkaGroups>> abort_transaction(groups::GroupKey key);

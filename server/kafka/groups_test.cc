@@ -384,6 +384,46 @@ TEST_P(KafkaGroups, ASubscriptionDoesNotRevealTheSizeOfAForbiddenTopic) {
     }
 }
 
+TEST_P(KafkaGroups, AnUnusedOffsetStaysAsLongAsItsRecord) {
+    options_.offset_retention = 1min;
+    start();
+    Client& client = connect();
+    create(client, "t");
+    produce(client, "t", batch_of({"a", "b"}));
+    for (const std::int64_t offset : {1, 2}) ASSERT_EQ(commit(client, std::to_string(offset), offset), Code::kNone);
+    const auto cut = call<DeleteRecordsResponse>(client, DeleteRecordsRequest{{{"t", {{0, 2}}}}, 30'000});
+    ASSERT_EQ(cut.topics.at(0).partitions.at(0).error_code, Code::kNone);
+    world_.run_for(groups::kExpiryCheckEvery + 30s);
+    Client& later = connect();
+    EXPECT_THAT(listed(later), ElementsAre("2"));
+    EXPECT_EQ(offset_of(later, "2"), 2);
+}
+
+TEST_P(KafkaGroups, TheLongestUnusedOffsetsMakeRoomForNewGroups) {
+    options_.offset_retention = 1min;
+    options_.memory_bytes = 24 << 20;
+    start();
+    Client& client = connect();
+    create(client, "t", 16);
+    // Each run weighs a little over 64 KiB, so the scope has room for about 85.
+    const auto run = [&](int number) {
+        OffsetCommitRequest request{.group_id = std::to_string(number), .topics = {{"t"}}};
+        for (std::int32_t index = 0; index < 16; ++index)
+            request.topics[0].partitions.push_back({index, 7, -1, std::string(4096, 'm')});
+        return call<OffsetCommitResponse>(client, request).topics.at(0).partitions.back().error_code;
+    };
+    constexpr int kRuns = 100;
+    for (int number = 0; number < kRuns; ++number) {
+        ASSERT_EQ(run(number), Code::kNone) << number;
+        world_.run_for(number < 70 ? 1s : 5s);
+    }
+    const int kept = static_cast<int>(listed(client).size());
+    EXPECT_GT(kept, 70);
+    EXPECT_LT(kept, kRuns);
+    for (int number = 0; number < kRuns; ++number)
+        EXPECT_EQ(offset_of(client, std::to_string(number)), number < kRuns - kept ? -1 : 7) << number;
+}
+
 TEST_P(KafkaGroups, AnswersForSeveralGroupsInOneRequest) {
     start();
     Client& client = connect();

@@ -307,6 +307,7 @@ kafka::topic_service::Options ServerProcess::broker_options() {
             .memory_bytes = settings_.memory_shares().kafka,
             .group_delay = std::chrono::ceil<std::chrono::milliseconds>(*settings.group_delay),
             .offset_retention = std::chrono::ceil<std::chrono::milliseconds>(*settings.offset_retention),
+            .keeps_offsets = !settings.offset_retention.given(),
             .session_min = std::chrono::ceil<std::chrono::milliseconds>(*settings.session_min),
             .session_max = std::chrono::ceil<std::chrono::milliseconds>(*settings.session_max),
             .topic_defaults = settings.defaults_of_topics().value(),

@@ -85,7 +85,8 @@ struct KafkaSettings {
         owner,
         "kafka-offset-retention-seconds",
         std::chrono::days{7},
-        "How long a Kafka group keeps the offsets that none of its members uses",
+        "How long a Kafka group keeps the offsets that none of its members uses; unless this is set, they "
+        "stay beyond that while their records do and memory suffices",
         {.min = std::chrono::minutes{1}, .max = std::chrono::days{3650}}};
     config::Setting<config::ByteSize> memory{
         owner,

@@ -73,6 +73,7 @@ struct Options {
     // See groups::Rules.
     std::chrono::milliseconds group_delay = std::chrono::seconds{3};
     std::chrono::milliseconds offset_retention = std::chrono::days{7};
+    bool keeps_offsets = true;
     std::chrono::milliseconds session_min = std::chrono::seconds{6};
     std::chrono::milliseconds session_max = std::chrono::minutes{30};
     TopicSettings topic_defaults{};  // of the topics that the port creates
