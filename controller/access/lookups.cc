@@ -96,11 +96,6 @@ Error lacks_whole_scope(const Caller& caller, const std::string& scope) {
                                               "' needs READ_UPDATE on everything in the scope " + scope};
 }
 
-// A cluster below the feature level of bookmarks has none either.
-bool has_no_bookmark(const Error& error) {
-    return error.is(ErrorCode::kNotFound) || error.is(ErrorCode::kFailedPrecondition);
-}
-
 template <class Request, class Reply>
 Task<Result<void>> check_all(const Handlers& handlers, Caller& caller, std::string path, std::string scope) {
     Request request;
@@ -198,7 +193,7 @@ Task<Result<void>> check_all_bookmarks(const Handlers& handlers, Caller& caller,
         return caller.permission_on(Object::of_group({scope, one.name()})) < Permission::kReadUpdate;
     };
     const Result<records::Bookmarks> page = co_await next_bookmarks(handlers, caller, request, is_protected);
-    if (!page) co_return has_no_bookmark(page.error()) ? ok() : page.error();
+    if (!page) co_return page.error().is(ErrorCode::kNotFound) ? ok() : page.error();
     if (page->bookmarks().empty()) co_return ok();
     co_return lacks_whole_scope(caller, scope);
 }
@@ -303,7 +298,7 @@ Task<Result<void>> check_stored_bookmark(const Handlers& handlers, Caller& calle
     request.set_name(bookmark.group);
     records::Bookmark reply;
     const Result<void> found = co_await look_up(handlers, std::string{proto::kDescribeBookmarkMethod}, request, reply);
-    if (!found) co_return has_no_bookmark(found.error()) ? ok() : found;
+    if (!found) co_return found.error().is(ErrorCode::kNotFound) ? ok() : found;
     const GroupStreams stored = streams_in(reply);
     MR_CO_TRY_VOID(co_await learn_spellings(handlers, caller, Object::of_streams(stored.streams)));
     MR_CO_TRY_VOID(caller.check_stored(row, bookmark, stored));
