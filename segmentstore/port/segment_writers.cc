@@ -256,6 +256,17 @@ void SegmentWriters::refuse_for_topic(const std::shared_ptr<SessionWriter>& writ
     const bool is_single_request = appends.expected_offset && !appends.may_be_several;
     // As after a failed condition, the writer of a single request may go on.
     if (!is_single_request) writer->failed = true;
+    // The Rust client uploads a refused large event again for ever, unless it hears of a seal without successors.
+    // Millrace's clients never repeat the writer id of an upload, and the request ids of Java's exceed 32 bits.
+    if (container::is_transient(segment) && request <= std::int64_t{UINT32_MAX}) {
+        const std::string uploader = writer->set_up->id.to_string() + std::string{container::kTransientTag};
+        if (shared_.store->writers_refused_by_topics.contains(uploader)) {
+            const wire::SegmentIsSealed sealed{request, segment.substr(0, segment.rfind(container::kTransientTag)),
+                                               problem};
+            return replies_.reply(writer->container, {}, sealed, segment, writer);
+        }
+        shared_.store->writers_refused_by_topics.add(uploader);
+    }
     if (is_single_request || container::is_transient(segment)) {
         return replies_.reply(writer->container, {}, error_message(request, segment, problem, kIllegalArgument),
                               segment, writer);

@@ -214,6 +214,14 @@ class Cases(unittest.TestCase):
             found += buffer[:count]
         self.assertEqual(found, data[1000:])
 
+    async def large_event_of_a_topic(self):
+        self.millrace("stream create", "--partitions", "1")
+        writer = self.manager.create_writer(*self.stream)
+        writer.write_event_bytes(b"before")
+        with self.assertRaisesRegex(ValueError, "sealed"):
+            writer.write_event_bytes(bytes(9 << 20))
+        self.assertEqual(self.millrace("read"), b"before\n")
+
     async def large_event(self):
         self.manager.create_stream(*self.stream, 1)
         events = [b"before", random.Random(2).randbytes(15 << 20), b"after"]

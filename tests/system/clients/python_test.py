@@ -42,6 +42,9 @@ class PythonTest(SystemTest):
     def test_large_events(self):
         self.case("large_event")
 
+    def test_a_topic_refuses_a_large_event(self):
+        self.case("large_event_of_a_topic")
+
     def test_the_program_of_the_page(self):
         page = (ROOT / "docs/use/python.md").read_text().split("\n## Pravega's client\n")[1]
         program = "".join(re.findall(r"^```python\n(.*?)^```$", page, re.MULTILINE | re.DOTALL))
