@@ -247,7 +247,7 @@ class OldVersionsTest(unittest.TestCase):
             is_manual = os.path.dirname(page) in ("", "docs", "docs/use", "docs/operate")
             if is_manual and page not in (*GENERATED, "docs/operate/upgrade.md"):
                 with self.subTest(page):
-                    self.assertEqual(old_versions(text_of(page).replace("or restore a backup of 0.5", "")), [])
+                    self.assertEqual(old_versions(text_of(page)), [])
 
     def test_a_version_commit_or_level_is_noticed(self):
         old = ["a writer of 0.5 fails", "Millrace 0.4.", "0.3.0 wrote", "commit 65bf9c0", "below feature level 5"]
