@@ -102,6 +102,7 @@ struct GroupCommand {
                 if (result && after && std::ranges::count(after->streams, one.stream, &GroupStream::stream) == 0)
                     remark(line, "the group no longer reads " + one.stream.to_string());
             }
+            if (result) remark_on_hidden_kafka_group(line, arguments.group);
             return report(result, "reset", {{"reset", true}});
         };
         if (arguments.checkpoint_file || arguments.reset_to == "checkpoint") {
@@ -131,6 +132,7 @@ struct GroupCommand {
     int remove() const {
         const Result<void> removed = client.groups().remove(name);
         if (!removed) return fail_or_try_kafka(records::KafkaGroupsRequest::DELETE, removed.error());
+        remark_on_hidden_kafka_group(line, arguments.group);
         return report(removed, "deleted", {{"deleted", true}});
     }
 

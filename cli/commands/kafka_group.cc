@@ -266,6 +266,14 @@ int run_kafka_group(const CommandLine& line, const KafkaGroupWords& words, std::
         line, line.json() ? server::json_text(json) : name + " reset; its lag in records is " + kafka_lag(group));
 }
 
+void remark_on_hidden_kafka_group(const CommandLine& line, const std::string& group) {
+    const Result<KafkaRequest> request = request_about(group, {});
+    const auto found = request ? call_kafka_groups(line, *request) : request.error();
+    if (!found) return;
+    const std::string kind = found->groups(0).type() == "share" ? "share group" : "Kafka group";
+    remark(line, "only the reader group has changed, and not the " + kind + " " + group + "; for that, add --kafka");
+}
+
 Result<records::KafkaGroups> list_kafka_groups(const CommandLine& line, const std::string& scope) {
     MR_TRY_VOID(scope.empty() ? ok() : check_internal_name("scope", scope));
     KafkaRequest request;
