@@ -348,6 +348,22 @@ class CommandTest(WorkersCase):
         self.assertEqual(self.cli("group", "list", "kafka"), b"")
         self.assertEqual(self.cli("group", "list", "kafka", "--kafka"), b"g_1\nmail\n")
 
+    def test_a_scope_that_is_created_again_has_no_queue(self) -> None:
+        self.start()
+        create = ("group", "create", "shop/mail", "orders", "--share")
+        self.create_topic("orders", 1, scope="shop")
+        self.cli(*create, "--order", "key")
+        self.refused(self.attempt("scope", "delete", "shop"), 1, "not empty")
+        self.assertEqual(self.cli("group", "list", "shop", "--kafka"), b"mail\n")
+        self.assertEqual(self.done(self.attempt("scope", "delete", "shop", "--recursive")).err, "")
+        self.create_topic("orders", 1, scope="shop")
+        self.cli(*create)
+        self.assertNotIn(b"millrace.share.order", self.cli("group", "describe", "shop/mail"))
+        self.cli("write", "shop/orders", stdin=b"a\n")
+        taken = self.rest("takeRecords", scope="shop", id="mail", wait=60)["records"]
+        self.assertEqual([one["text"] for one in taken], ["a"])
+        self.assertEqual(self.cli("group", "list", "kafka", "--kafka"), b"g_1\n")
+
     def test_mistakes_are_named(self) -> None:
         self.start()
         self.cli("stream", "create", "kafka/plain")

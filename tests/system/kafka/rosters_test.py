@@ -11,6 +11,7 @@ from lib.harness import PATIENCE_S, run, wait_for
 from lib.kafka import NO_DELAY, TOOLS, Program, java, kcat, output_of
 from lib.kafka_clients import ClientCase, Feeder, named, place_of
 from lib.nodes import NUMBERS, needs_zookeeper
+from lib.rest_client import Rest
 from lib.topic_mirror import TwoSides, numbered
 
 NEW = {"group.protocol": "consumer"}
@@ -154,11 +155,13 @@ class RostersTest(ClientCase):
 
     @tiers.night
     def test_a_deleted_scope_takes_its_share_groups_along(self) -> None:
-        self.kafka_server()
+        server = self.kafka_server()
         self.create_topic("orders", 1, scope="shop")
         self.cli("group", "create", "shop/mail", "--stream", "shop/orders", "--share")
         self.assertIn(b"mail", self.cli("group", "list"))
-        self.cli("scope", "delete", "shop", "--recursive")
+        # The command `scope delete` would delete the group itself.
+        self.cli("stream", "delete", "shop/orders", "--seal")
+        Rest(server.http)("deleteScope", status=204, scope="shop")
         wait_for(lambda: b"mail" not in self.cli("group", "list"), "the group's end", pause_s=1)
 
 
