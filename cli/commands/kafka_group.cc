@@ -149,8 +149,8 @@ Result<KafkaRequest> request_about(const std::string& group, const ShareGroupWor
     return request;
 }
 
-// Checks that the group's sources are topics. Then makes the topic of --dead-letters, or lets it take them.
-Result<void> prepare_topics(const CommandLine& line, const KafkaRequest& request, const ShareGroupWords& share) {
+// Checks that the group's sources are topics, and that none is its target for dead letters.
+Result<void> check_sources(const CommandLine& line, const KafkaRequest& request, const ShareGroupWords& share) {
     const std::string target = share.dead_letters ? request.settings().at(kDeadLetterSetting) : "";
     MR_TRY(const auto client, connect(line));
     StreamManager& streams = client->streams();
@@ -164,10 +164,31 @@ Result<void> prepare_topics(const CommandLine& line, const KafkaRequest& request
                      "a share group needs a topic. Make the stream one with 'millrace stream update " +
                          stream.to_string() + " --partitions 1'"};
     }
-    if (target.empty()) return ok();
-    MR_TRY_VOID(streams.create_topic(request.scope(), target, {.partitions = 1}));
-    return streams.change_topic_settings({request.scope(), stream_of_topic(target)},
-                                         {{"errors.deadletterqueue.group.enable", "true"}});
+    return ok();
+}
+
+// Creates or configures a group. It makes the topic of --dead-letters, or lets it take them, only after the server has
+// checked the settings and the permissions, so that a refused command leaves no topic behind.
+Result<records::KafkaGroups> change_kafka_group(const CommandLine& line, const KafkaRequest& request,
+                                                const ShareGroupWords& share) {
+    if (!share.dead_letters) return call_kafka_groups(line, request);
+    KafkaRequest trial = request;
+    trial.set_action(KafkaRequest::CONFIGURE);
+    trial.set_only_checks(true);
+    trial.mutable_settings()->erase(kDeadLetterSetting);
+    if (auto checked = call_kafka_groups(line, trial); !checked) return checked;
+    // Only the target can still be an invalid argument. A creation has no dry run, and succeeds if the target is fit.
+    const bool creates = request.action() == KafkaRequest::CREATE_SHARE;
+    trial = request;
+    trial.set_only_checks(!creates);
+    if (auto tried = call_kafka_groups(line, trial); tried ? creates : !tried.error().is(ErrorCode::kInvalidArgument))
+        return tried;
+    const std::string& target = request.settings().at(kDeadLetterSetting);
+    MR_TRY(const auto client, connect(line));
+    MR_TRY_VOID(client->streams().create_topic(request.scope(), target, {.partitions = 1}));
+    MR_TRY_VOID(client->streams().change_topic_settings({request.scope(), stream_of_topic(target)},
+                                                        {{"errors.deadletterqueue.group.enable", "true"}}));
+    return call_kafka_groups(line, request);
 }
 
 int report_group_change(const CommandLine& line, const KafkaRequest& request, const char* change, bool has_changed) {
@@ -201,16 +222,18 @@ int create_share_group(const CommandLine& line, const KafkaGroupWords& words, co
         return is_there ? report_group_change(line, *request, "created", false) : fail(line, error);
     };
     // A group that exists must not get a topic for dead letters.
-    if (const auto found = call_kafka_groups(line, *request); found && found->groups(0).type() == "share")
+    const auto is_taken = [](const records::KafkaGroup& group) {
+        return group.type() == "share" || group.member_count() > 0 || !group.topics().empty();
+    };
+    if (const auto found = call_kafka_groups(line, *request); found && is_taken(found->groups(0)))
         return refuse({ErrorCode::kAlreadyExists, "group '" + kafka_text(words.group) + "' exists already"});
-    if (const Result<void> prepared = prepare_topics(line, *request, share); !prepared)
-        return fail(line, prepared.error());
+    if (const Result<void> checked = check_sources(line, *request, share); !checked) return fail(line, checked.error());
     // Kafka's defaults would skip old records, hand out aborted ones, and use up all deliveries at once.
     request->mutable_settings()->insert({{"share.auto.offset.reset", "earliest"},
                                          {"share.isolation.level", "read_committed"},
                                          {"millrace.share.retry.ms", "1000"}});
     request->set_action(KafkaRequest::CREATE_SHARE);
-    if (const auto reply = call_kafka_groups(line, *request); !reply) return refuse(reply.error());
+    if (const auto reply = change_kafka_group(line, *request, share); !reply) return refuse(reply.error());
     return report_group_change(line, *request, "created", true);
 }
 
@@ -224,11 +247,10 @@ int update_kafka_group(const CommandLine& line, const std::string& group, const 
     const auto found = call_kafka_groups(line, *request);
     if (!found) return fail(line, found.error());
     *request->mutable_topics() = found->groups(0).topics();
-    if (const Result<void> prepared = prepare_topics(line, *request, share); !prepared)
-        return fail(line, prepared.error());
+    if (const Result<void> checked = check_sources(line, *request, share); !checked) return fail(line, checked.error());
     request->clear_topics();
     request->set_action(KafkaRequest::CONFIGURE);
-    const auto reply = call_kafka_groups(line, *request);
+    const auto reply = change_kafka_group(line, *request, share);
     return reply ? report_group_change(line, *request, "updated", true) : fail(line, reply.error());
 }
 

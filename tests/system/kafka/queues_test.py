@@ -364,6 +364,34 @@ class CommandTest(WorkersCase):
         self.assertEqual([one["text"] for one in taken], ["a"])
         self.assertEqual(self.cli("group", "list", "kafka", "--kafka"), b"g_1\n")
 
+    def test_a_refused_command_makes_no_topic_for_dead_letters(self) -> None:
+        self.secrets = Secrets(self.path("secrets"))
+        scope = "prn::/scope:kafka"
+        dead = f"{scope}/reader-group:*,READ_UPDATE;{scope}/stream:dead*,READ_UPDATE"
+        self.secrets.add_user("team", f"{dead};{scope}/stream:jobs,READ")
+        self.secrets.add_user("writer", f"{dead};{scope},READ_UPDATE;{scope}/stream:jobs,APPEND")
+        self.start()
+        self.cli("group", "reset", "kafka/taken", "--kafka", "--stream", "jobs", "--to", "head")
+        streams = self.cli("stream", "list", "kafka")
+        for user, words, part in (
+            ("team", "create kafka/new jobs --share", "needs READ_UPDATE"),
+            ("team", "update kafka/g_1", "needs READ_UPDATE"),
+            ("writer", "create kafka/new jobs --share", "needs READ"),
+            ("admin", "create kafka/new jobs --share --set share.limit=1", "share.limit"),
+            ("admin", "update kafka/g_1 --set share.limit=1", "share.limit"),
+            ("admin", "create kafka/taken jobs --share", "exists already"),
+        ):
+            with self.subTest(words, user=user):
+                result = self.secrets.run(self.controller, "group", *words.split(), "--dead-letters", "dead", user=user)
+                self.refused(result, 1, part)
+                self.assertEqual(self.cli("stream", "list", "kafka"), streams)
+        self.create_queue("second", "--dead-letters", "failed")
+        self.cli("stream", "delete", "kafka/failed", "--seal")
+        for target in ("failed", "dead"):
+            self.cli("group", "update", "kafka/g_1", "--dead-letters", target)
+            self.assertIn(target.encode(), self.cli("stream", "list", "kafka"))
+            self.assertIn(target.encode(), self.cli("group", "describe", "kafka/g_1", "--kafka"))
+
     def test_mistakes_are_named(self) -> None:
         self.start()
         self.cli("stream", "create", "kafka/plain")
