@@ -116,6 +116,11 @@ Result<void> Child::launch(const std::string& path, std::vector<std::string> arg
     ::close(ends[1]);
     while (::read(report.number(), &code, sizeof code) < 0 && errno == EINTR) {
     }
+    if (code == ENOENT && ::access(path.c_str(), F_OK) == 0) {
+        return Error{ErrorCode::kIo, "cannot run '" + path +
+                                         "': its interpreter does not exist. Correct its first line, and if its lines "
+                                         "end with CRLF, save it with LF"};
+    }
     if (code != 0) return cannot_run(path, code);
     // Without this descriptor, wait() only notices the end later.
     ended_ = Descriptor{static_cast<int>(::syscall(SYS_pidfd_open, id, 0))};

@@ -90,9 +90,10 @@ class AtomicWriteTest(SystemTest):
         self.refused(self.cli(*write), 2, "name a program")
         self.refused(self.cli("write", "s/t", "file", "--atomic", "--", "true"), 2, "either a file or a program")
         script = Path(self.path("script"))
-        script.write_text("#!/no/such/shell\n")
-        script.chmod(0o700)
-        self.refused(self.cli(*write, str(script)), 1, "cannot run", "nothing was written")
+        for text in (b"#!/no/such/shell\n", b"#!/bin/sh\r\necho one\r\n"):
+            script.write_bytes(text)
+            script.chmod(0o700)
+            self.refused(self.cli(*write, str(script)), 1, "cannot run", "interpreter", "CRLF", "nothing was written")
         self.expect(b"")
         self.done(self.cli(*write, "sh", "-c", 'cat; printf "%s\\n" "$@"', "-", "[a,b]", "--header=c", stdin=b"in\n"))
         self.expect(b"in\n[a,b]\n--header=c\n")
