@@ -55,7 +55,7 @@ Result<T> with_operator(const CommandLine& line, const ClusterArguments& argumen
     return result;
 }
 
-// Runs `work`, then prints `done`, or the status as JSON.
+// Runs `work`, then prints `done`, which `work` may extend, or the status as JSON.
 int operate_cluster(const CommandLine& line, const ClusterArguments& arguments, const std::string& done,
                     const ClusterWork& work) {
     const Result<cluster::Status> status = with_operator<cluster::Status>(line, arguments, work);
@@ -80,8 +80,10 @@ int make_cluster_change(const CommandLine& line, const ClusterArguments& argumen
 // An older controller raises the level only as far as it knows, and reports success.
 int finish_upgrade(const CommandLine& line, const ClusterArguments& arguments) {
     const cluster::Change change{.kind = ClusterChange::kFinishUpgrade};
+    std::string done = describe(change);
     const ClusterWork work = [&](server::ClusterOperator& remote, Deadline) -> Task<Result<cluster::Status>> {
         MR_CO_TRY(const cluster::Status status, co_await remote.change(change));
+        done += "; the cluster has feature level " + std::to_string(status.level);
         const auto is_newer = [&](const cluster::Status::Node& node) {
             return node.state != cluster::NodeState::kGone && node.report.level > status.level;
         };
@@ -90,7 +92,7 @@ int finish_upgrade(const CommandLine& line, const ClusterArguments& arguments) {
                         "the cluster has only feature level " + std::to_string(status.level) +
                             ", because a node runs an older version of Millrace. Upgrade it first"};
     };
-    return operate_cluster(line, arguments, describe(change), work);
+    return operate_cluster(line, arguments, done, work);
 }
 
 int trust_disks(const CommandLine& line, const ClusterArguments& arguments) {

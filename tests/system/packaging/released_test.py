@@ -387,8 +387,10 @@ class ClusterCase(DataCase):
 
     def check_reaches_the_newest_level(self, archive):
         before = {stream: count_and_digest(self.events_of(stream)) for stream in expectations_of(archive)["streams"]}
-        self.cli("cluster", "finish-upgrade")
-        self.assertEqual(*self.levels())
+        said = self.cli("cluster", "finish-upgrade")
+        level, known = self.levels()
+        self.assertEqual(level, known)
+        self.assertIn(b"feature level %d" % level, said)
         self.cli("storage", "flush")
         self.assertEqual({stream: count_and_digest(self.events_of(stream)) for stream in before}, before)
         for command, output in expectations_of(archive)["commands"].items():
