@@ -11,14 +11,13 @@
 namespace millrace::server::rest {
 namespace {
 
-Result<ScalingPolicy> scaling_in(const Body& json, const ScalingPolicy& present) {
+Result<ScalingPolicy> scaling_in(const Body& json) {
     MR_TRY_VOID(check_fields(json, "scaling", "type target_rate scale_factor"));
     MR_TRY(const std::string type, text_in(json, "type"));
     if (type == "fixed") return ScalingPolicy{};
     if (type != "events" && type != "kib") return bad_input("the type of scaling must be fixed, events or kib");
     MR_TRY(const std::int64_t rate, number_in(json, "target_rate", 1, INT32_MAX, std::nullopt));
-    MR_TRY(const std::int64_t factor,
-           number_in(json, "scale_factor", 1, INT32_MAX, present.split_max > 0 ? present.split_max : 2));
+    MR_TRY(const std::int64_t factor, number_in(json, "scale_factor", 1, INT32_MAX, 2));
     return ScalingPolicy{type == "events" ? ScalingPolicy::By::kEvents : ScalingPolicy::By::kKibibytes,
                          static_cast<std::int32_t>(rate), static_cast<std::int32_t>(factor)};
 }
@@ -49,7 +48,7 @@ Answer update_policies(Call& call) {
                number_in(call.body, "min_segments", 1, controller::stream::kMaxSegments, config.min_segments));
         config.min_segments = static_cast<std::int32_t>(segments);
         if (const Body* const scaling = field_of(call.body, "scaling")) {
-            MR_TRY(config.scaling, scaling_in(*scaling, config.scaling));
+            MR_TRY(config.scaling, scaling_in(*scaling));
         }
         if (const Body* const retention = field_of(call.body, "retention")) {
             MR_TRY(config.retention, retention_in(*retention));

@@ -27,8 +27,9 @@ export function changeScaling(stream: Stream): void {
     content,
     verb: "Save scaling",
     async apply() {
-      // Somebody else may have changed the other values since this dialog opened.
-      const scaling = { type: type.value, ...(!target.disabled && { target_rate: target.valueAsNumber }) };
+      const rate = { target_rate: target.valueAsNumber, scale_factor: stream.scaling.scale_factor ?? 2 };
+      const scaling = { type: type.value, ...(!target.disabled && rate) };
+      // Another user may have changed the other values since this dialog opened.
       const isSame =
         type.value === stream.scaling.type && (target.disabled || target.valueAsNumber === stream.scaling.target_rate);
       await api.updatePolicies(stream, {

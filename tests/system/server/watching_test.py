@@ -106,7 +106,7 @@ class StandaloneTest(ShellTest):
         scaling = {"type": "kib", "target_rate": 5, "scale_factor": 3}
         rest("updatePolicies", {"retention": retention}, **names)
         rest("updatePolicies", {"scaling": scaling | {"target_rate": 4}, "min_segments": 3}, **names)
-        rest("updatePolicies", {"scaling": {"type": "kib", "target_rate": 5}}, **names)
+        rest("updatePolicies", {"scaling": scaling}, **names)
         for body in (
             {"retention": {"type": "time", "keep_at_least_bytes": 5}},
             {"retention": {"type": "size"}},
