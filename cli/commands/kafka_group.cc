@@ -345,7 +345,7 @@ void delete_kafka_groups(const CommandLine& line, StreamManager& streams, const 
     if (!list) return warn("Kafka groups", list.error().detail());
     if (!list->troubles().empty()) warn("Kafka groups", list->troubles(0));
     if (list->groups().empty()) return;
-    // If somebody has created the scope again meanwhile, the list may hold new groups.
+    // If another user has created the scope again meanwhile, the list may hold new groups.
     const auto scopes = streams.list_scopes();
     if (!scopes || std::ranges::count(*scopes, scope) > 0)
         return warn("Kafka groups", scopes ? "the scope exists again" : scopes.error().detail());

@@ -35,7 +35,7 @@ struct Rules {
     // The bounds of a member's session timeout.
     Time session_min = std::chrono::seconds{6};
     Time session_max = std::chrono::minutes{30};
-    // Whether unused offsets outlast offset_retention, until somebody calls Group::expire_offsets().
+    // Whether unused offsets outlast offset_retention, until the node calls Group::expire_offsets().
     bool keeps_offsets = true;
 };
 

@@ -37,7 +37,7 @@ struct HistoryOptions {
     bool is_known_alone = false;
     // Runs once, when an admitted server has lost the storage. The server must stop acknowledging.
     std::function<void(const Error&)> on_lost = nullptr;
-    // Listings cost money, so an idle server rests until somebody wakes it. See HistoryFolder::wake().
+    // Listings cost money, so an idle server rests until another process wakes it. See HistoryFolder::wake().
     bool may_rest = false;
 };
 
