@@ -145,7 +145,7 @@ private:
         bool has_owner = false;
     };
 
-    void convert(Membership members, ServerAssignment server_assignment);
+    void convert(Membership members, ServerAssignment server_assignment, const Context& context);
     void return_to_classic(const Context& context);
     BeatReply begin_server_assignment(GroupType wanted, const Beat& beat, const Origin& origin, StepInputs& inputs,
                                       const Context& context);

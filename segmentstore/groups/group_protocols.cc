@@ -57,22 +57,24 @@ std::optional<std::set<std::string>> Group::subscriptions() const {
     return type() == GroupType::kClassic ? members_.subscriptions() : server_assignment_.subscriptions();
 }
 
-void Group::convert(Membership members, ServerAssignment server_assignment) {
+void Group::convert(Membership members, ServerAssignment server_assignment, const Context& context) {
     members_ = std::move(members);
     server_assignment_ = std::move(server_assignment);
-    server_assignment_.set_pace(pace_of(settings_, type()));
+    server_assignment_.set_pace(pace_of(settings_, context.rules.defaults, type()));
     is_converted_ = true;
 }
 
 void Group::return_to_classic(const Context& context) {
     if (server_assignment_.size() == 0) return;
-    if (std::optional<Membership> classic = server_assignment_.to_classic(context)) convert(std::move(*classic), {});
+    if (std::optional<Membership> classic = server_assignment_.to_classic(context))
+        convert(std::move(*classic), {}, context);
 }
 
 void Group::join(const JoinGroupRequest& request, const Origin& origin, StepInputs& inputs, const Context& context) {
     if (!inputs.may_store()) return;
     // An empty group takes either protocol.
-    if (std::optional<Membership> classic = server_assignment_.to_classic(context)) convert(std::move(*classic), {});
+    if (std::optional<Membership> classic = server_assignment_.to_classic(context))
+        convert(std::move(*classic), {}, context);
     if (type() == GroupType::kClassic) return members_.join(request, origin, context);
     JoinGroupResponse reply = server_assignment_.join(request, origin, inputs, context);
     if (!inputs.has_need()) members_.add_reply({origin.ticket, std::move(reply)});
@@ -120,13 +122,13 @@ BeatReply Group::begin_server_assignment(GroupType wanted, const Beat& beat, con
     if (std::exchange(inputs.classic_names, *names) != *names) inputs.lookup = StepInputs::Lookup::kNotDone;
 
     ServerAssignment next{wanted, members_.head().generation, context};
-    next.set_pace(pace_of(settings_, wanted));
+    next.set_pace(pace_of(settings_, context.rules.defaults, wanted));
     if (size() > 0 && !next.inherit(members_, inputs.classic_topics, context)) return foreign;
     BeatReply reply = next.heartbeat(beat, origin, inputs, context);
     if (reply.error_code != Code::kNone || inputs.has_need()) return reply;
     if (next.weight() - std::min(next.weight(), members_.weight()) > context.room)
         return {0, Code::kGroupMaxSizeReached};
-    convert({}, std::move(next));
+    convert({}, std::move(next), context);
     return reply;
 }
 
@@ -152,7 +154,7 @@ BeatReply Group::heartbeat(GroupType wanted, const Beat& beat, const Origin& ori
     BeatReply reply = type() == wanted ? server_assignment_.heartbeat(beat, origin, inputs, context)
                                        : begin_server_assignment(wanted, beat, origin, inputs, context);
     if (wanted == GroupType::kShare && inputs.need == StepInputs::Need::kTopics) {
-        inputs.share = share_settings(settings_);
+        inputs.share = share_settings(with_defaults(settings_, context.rules.defaults));
         for (const auto& [id, topic] : starts_) inputs.started.insert(id);
     }
     if (reply.error_code != Code::kNone || inputs.has_need()) return reply;
@@ -194,7 +196,7 @@ Refusal Group::reset_starts(const Starts& starts, const Context& context) {
     if (type() != GroupType::kShare && !is_unused()) return {Code::kGroupIdNotFound, "it is no share group"};
     if (size() > 0) return {Code::kNonEmptyGroup};
     if (const Refusal refusal = check_starts(starts, context)) return refusal;
-    if (type() != GroupType::kShare) convert({}, {GroupType::kShare, 0, context});
+    if (type() != GroupType::kShare) convert({}, {GroupType::kShare, 0, context}, context);
     put_starts(starts, context);
     return {};
 }
@@ -212,7 +214,7 @@ Refusal Group::configure(const GroupSettings& changes, const Context& context) {
     if (settings_weight(next) - std::min(settings_weight(next), settings_weight(settings_)) > context.offset_room)
         return {Code::kGroupMaxSizeReached};
     change_.settings = settings_ = std::move(next);
-    server_assignment_.set_pace(pace_of(settings_, type()));
+    server_assignment_.set_pace(pace_of(settings_, context.rules.defaults, type()));
     weigh_terms();
     return {};
 }

@@ -85,6 +85,18 @@ Result<std::string> checked_group_setting(std::string_view name, std::optional<s
     return usual;
 }
 
+Result<std::string> checked_group_default(std::string_view name, std::string_view value) {
+    // A change of the first needs permissions for the group's topics, and one of the second a group without members.
+    if (name == kDeadLettersSetting || name == "millrace.share.order")
+        return Error{ErrorCode::kInvalidArgument, std::string{name} + " has no default; set it for each group"};
+    return checked_group_setting(name, value);
+}
+
+GroupSettings with_defaults(GroupSettings given, const GroupSettings& defaults) {
+    given.insert(defaults.begin(), defaults.end());
+    return given;
+}
+
 ShareSettings share_settings(const GroupSettings& given) {
     using enum ShareSettings::Start;
     const std::string start = setting_text(given, kStartSetting);
@@ -103,11 +115,12 @@ ShareSettings share_settings(const GroupSettings& given) {
             .copies_dead = setting_text(given, "errors.deadletterqueue.copy.record.enable") == "true"};
 }
 
-Pace pace_of(const GroupSettings& given, GroupType type) {
+Pace pace_of(const GroupSettings& given, const GroupSettings& defaults, GroupType type) {
+    const GroupSettings all = with_defaults(given, defaults);
     const std::string prefix = type == GroupType::kShare ? "share." : "consumer.";
-    const Time session{setting_number(given, prefix + "session.timeout.ms")};
-    return {std::min(Time{setting_number(given, prefix + "heartbeat.interval.ms")}, session / 3), session,
-            Time{setting_number(given, prefix + "assignment.interval.ms")}};
+    const Time session{setting_number(all, prefix + "session.timeout.ms")};
+    return {std::min(Time{setting_number(all, prefix + "heartbeat.interval.ms")}, session / 3), session,
+            Time{setting_number(all, prefix + "assignment.interval.ms")}};
 }
 
 }  // namespace millrace::kafka::groups

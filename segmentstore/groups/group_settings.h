@@ -25,6 +25,10 @@ std::span<const TopicSetting> group_settings();
 // Returns the value in its usual form. Without a value it checks only the name, and returns "". kInvalidArgument.
 Result<std::string> checked_group_setting(std::string_view name, std::optional<std::string_view> value);
 
+// Like that, for a value that the server gives to every group without its own.
+Result<std::string> checked_group_default(std::string_view name, std::string_view value);
+GroupSettings with_defaults(GroupSettings given, const GroupSettings& defaults);
+
 // The defaults are Kafka's.
 struct ShareSettings {
     enum class Start : std::uint8_t { kLatest, kEarliest, kByDuration };
@@ -49,6 +53,6 @@ struct Pace {
     Time session{0};
     Time assignment{0};  // the least time between two computations of the targets
 };
-Pace pace_of(const GroupSettings& given, GroupType type);
+Pace pace_of(const GroupSettings& given, const GroupSettings& defaults, GroupType type);
 
 }  // namespace millrace::kafka::groups

@@ -133,7 +133,7 @@ void Group::supersede(std::span<const OffsetEdit> edits) {
 
 void Group::resume(const Context& context, std::int64_t connection) {
     members_.resume(context);
-    if (type() != GroupType::kClassic) server_assignment_.set_pace(pace_of(settings_, type()));
+    if (type() != GroupType::kClassic) server_assignment_.set_pace(pace_of(settings_, context.rules.defaults, type()));
     server_assignment_.resume(context);
     weigh_terms();
     resumed_at_ = context.now;

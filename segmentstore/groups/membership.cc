@@ -135,7 +135,8 @@ void Membership::join(const JoinGroupRequest& request, const Origin& origin, con
 Code Membership::admit(Member member, const std::string& type, const Origin& origin, const Context& context) {
     const bool is_invited = !member.id.empty();
     if (!is_invited) member.id = new_member_id(member.instance.value_or(member.client_id), context.random);
-    if (weight_of(member) > context.room || (!is_invited && entries_.size() + invited_.size() >= kMembersMax))
+    if (weight_of(member) > context.room ||
+        (!is_invited && entries_.size() + invited_.size() >= context.rules.members_max))
         return Code::kGroupMaxSizeReached;
     if (is_invited) {
         invited_.erase(member.id);

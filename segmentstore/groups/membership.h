@@ -37,6 +37,15 @@ struct Rules {
     Time session_max = std::chrono::minutes{30};
     // Whether unused offsets outlast offset_retention, until the node calls Group::expire_offsets().
     bool keeps_offsets = true;
+    std::size_t members_max = kMembersMax;
+    // The operator's values for the settings that a group lacks.
+    GroupSettings defaults{};
+};
+
+// A member that has lost its place or its partitions against its will.
+struct Expulsion {
+    Member member;
+    const char* reason;
 };
 
 // The circumstances of one step.
@@ -51,6 +60,11 @@ struct Context {
     std::size_t offset_room = room;        // the weight that new offsets may add
     std::size_t offset_reserve = reserve;  // and the metadata of known ones
     bool may_lack_groups = false;          // the container has recently been recovered or restored, or has lost changes
+    std::vector<Expulsion>* expulsions = nullptr;  // the step adds its own, for the server's log
+
+    void note_expulsion(const Member& member, const char* reason) const {
+        if (expulsions != nullptr) expulsions->push_back({member, reason});
+    }
 };
 
 // Names a request whose reply may come later. It is never 0.

@@ -172,7 +172,7 @@ Code ServerAssignment::update(MemberEntry* old, AssignedMember member, StepInput
     if (old == nullptr || old->member != member || !grown.empty()) {
         if (!inputs.may_store()) return Code::kNone;
         const std::size_t added = entry_weight(member) + growth;
-        if (old == nullptr ? added > context.room || entries_.size() >= kMembersMax
+        if (old == nullptr ? added > context.room || entries_.size() >= context.rules.members_max
                            : added - std::min(added, entry_weight(old->member)) > context.reserve)
             return Code::kGroupMaxSizeReached;
         if (old == nullptr || !grown.empty() || old->member.topics != member.topics ||

@@ -22,10 +22,11 @@ std::shared_ptr<groups::Coordinator> coordinator_of(Loop& loop, const ContainerH
     if (!slot) {
         loop.shared.has_coordinators = true;
         const Options& options = loop.shared.options;
-        slot = groups::Coordinator::start(loop.runtime, container, loop.shard.credits(), loop.shared.group_budget,
-                                          {options.group_delay, options.offset_retention, options.session_min,
-                                           options.session_max, options.keeps_offsets},
-                                          loop.marker_channel);
+        slot = groups::Coordinator::start(
+            loop.runtime, container, loop.shard.credits(), loop.shared.group_budget,
+            {options.group_delay, options.offset_retention, options.session_min, options.session_max,
+             options.keeps_offsets, options.group_members_max, options.group_defaults},
+            loop.marker_channel);
     }
     return slot;
 }
@@ -194,8 +195,8 @@ Failure group_failure(Code code, const std::string& id, const std::string& why) 
         case Code::kInvalidCommitOffsetSize:
         case Code::kUnknownServerError:
             return with(
-                "it has reached 4,096 members or its limit on memory, or its scope or node has; delete unused groups, "
-                "or raise kafka-memory-bytes");
+                "it has reached kafka-group-members-max or its limit on memory, or its scope or node has; delete "
+                "unused groups, or raise kafka-memory-bytes");
         case Code::kInvalidSessionTimeout:
             return with(
                 "session.timeout.ms must lie between the server's kafka-session-min-seconds and "

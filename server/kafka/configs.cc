@@ -51,6 +51,7 @@ Described describe_node(const Options& options, const ClusterMap& cluster) {
         {"broker.id", cluster.self},
         {"default.replication.factor", Replicas{cluster}.factor(0)},
         {"group.initial.rebalance.delay.ms", options.group_delay.count()},
+        {"group.max.size", static_cast<std::int64_t>(options.group_members_max)},
         {"group.max.session.timeout.ms", options.session_max.count()},
         {"group.min.session.timeout.ms", options.session_min.count()},
         {"node.id", cluster.self},

@@ -23,17 +23,20 @@ Task<Failure> describe_group_settings(Exchange& exchange, std::string id, bool w
                                       std::vector<DescribeConfigsResponse::Config>& all) {
     const auto group = co_await administer(exchange, records::KafkaGroupsRequest::TERMS, std::move(id));
     if (!group) co_return settings_failure(group.error());
+    const groups::GroupSettings& defaults = exchange.shared().options.group_defaults;
     for (const TopicSetting& setting : groups::group_settings()) {
         const std::string name{setting.name};
-        const bool is_given = group->settings().contains(name);
-        const std::string value = is_given ? group->settings().at(name) : std::string{setting.initial};
-        all.push_back({.name = name,
-                       .value = value,
-                       .config_source = is_given ? ConfigSource::kGroup : ConfigSource::kDefault,
-                       .config_type = static_cast<ConfigType>(setting.type),
-                       .is_default = !is_given});
-        if (with_synonyms && is_given) all.back().synonyms.push_back({name, value, ConfigSource::kGroup});
-        if (with_synonyms) all.back().synonyms.push_back({name, std::string{setting.initial}, ConfigSource::kDefault});
+        DescribeConfigsResponse::Config config{.name = name, .config_type = static_cast<ConfigType>(setting.type)};
+        auto& values = config.synonyms;  // the first one applies
+        if (group->settings().contains(name))
+            values.push_back({name, group->settings().at(name), ConfigSource::kGroup});
+        if (defaults.contains(name)) values.push_back({name, defaults.at(name), ConfigSource::kStaticBroker});
+        values.push_back({name, std::string{setting.initial}, ConfigSource::kDefault});
+        config.value = values.front().value;
+        config.config_source = values.front().source;
+        config.is_default = config.config_source != ConfigSource::kGroup;
+        if (!with_synonyms) values.clear();
+        all.push_back(std::move(config));
     }
     co_return Failure{};
 }

@@ -15,6 +15,7 @@ namespace millrace::kafka::port {
 namespace {
 
 constexpr Version kFirstLeaveWithMembers = 3;
+constexpr Version kFirstDescribeWithMissingGroups = 6;
 // The bits of READ, DELETE and DESCRIBE in Kafka's access rules.
 constexpr std::int32_t kGroupUseOperations = 1 << 3 | 1 << 6;
 constexpr std::int32_t kGroupDescribeOperation = 1 << 8;
@@ -185,9 +186,15 @@ Task<DescribeGroupsResponse> serve(Exchange& exchange, DescribeGroupsRequest req
             if (!group.exists()) answer.group_state = "Dead";
         };
         const Failure failure = co_await run_on_group(exchange, ids[index], {.only_reads = true}, look);
-        if (failure) answer = {.error_code = exchange.note(failure)};
+        if (failure) {
+            answer = {.error_code = exchange.note(failure)};
+            if (!failure.message.empty()) answer.error_message = failure.message;
+        } else if (answer.group_state == "Dead" && exchange.version() >= kFirstDescribeWithMissingGroups) {
+            answer.error_code = exchange.note({Code::kGroupIdNotFound});
+            answer.error_message = "no classic or consumer group has the id " + escaped_group_id(ids[index]);
+        }
         answer.group_id = ids[index];
-        if (!failure && request.include_authorized_operations)
+        if (answer.error_code == Code::kNone && request.include_authorized_operations)
             answer.authorized_operations = group_operations(exchange, ids[index]);
         co_return ok();
     };

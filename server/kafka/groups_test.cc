@@ -129,7 +129,10 @@ TEST_P(KafkaGroups, TwoMembersRebalanceAndCommit) {
     EXPECT_THAT(listed(first, {"empty"}), ElementsAre("g"));
     EXPECT_THAT(listed(first, {"Stable"}), IsEmpty());
     EXPECT_EQ(remove(first, "g"), Code::kNone);
-    EXPECT_EQ(described(first, "g").group_state, "Dead");
+    EXPECT_EQ(described(first, "g").error_code, Code::kGroupIdNotFound);
+    const auto as_before = call<DescribeGroupsResponse>(first, DescribeGroupsRequest{{"g"}}, 5).groups.at(0);
+    EXPECT_EQ(as_before.error_code, Code::kNone);
+    EXPECT_EQ(as_before.group_state, "Dead");
     EXPECT_EQ(remove(first, "g"), Code::kGroupIdNotFound);
 }
 

@@ -66,7 +66,7 @@ Task<Failure> alter_share_offsets(Exchange& exchange, const AlterShareGroupOffse
     if (Failure refused = check_share_group(exchange, id)) co_return refused;
     groups::ShareSettings settings;
     const auto look = [&](groups::Group& group, const groups::Context&, groups::Ticket) {
-        settings = groups::share_settings(group.settings());
+        settings = groups::share_settings(groups::with_defaults(group.settings(), shared.options.group_defaults));
     };
     if (Failure failure = co_await run_on_group(exchange, id, {}, look)) co_return failure;
     co_await shared.topics.refresh();

@@ -310,6 +310,8 @@ kafka::topic_service::Options ServerProcess::broker_options() {
             .keeps_offsets = !settings.offset_retention.given(),
             .session_min = std::chrono::ceil<std::chrono::milliseconds>(*settings.session_min),
             .session_max = std::chrono::ceil<std::chrono::milliseconds>(*settings.session_max),
+            .group_members_max = *settings.group_members_max,
+            .group_defaults = settings.defaults_of_groups().value(),
             .topic_defaults = settings.defaults_of_topics().value(),
             .has_tls = security_.certificate() != nullptr,
             .controller = [this](rpc::Request request) { return local_calls_.call(std::move(request)); },

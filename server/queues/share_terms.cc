@@ -16,8 +16,9 @@ Task<Result<ShareTerms>> ask_share_terms(Shared& shared, GroupAdmin& admin, std:
         co_return Error{ErrorCode::kNotFound,
                         "share group '" + scope + "/" + escaped_group_id(group) + "' does not exist"};
     const records::KafkaGroup& found = reply->groups(0);
-    co_return ShareTerms{found.nonce(), groups::share_settings({found.settings().begin(), found.settings().end()}),
-                         to_starts(found.topics())};
+    const groups::GroupSettings settings =
+        groups::with_defaults({found.settings().begin(), found.settings().end()}, shared.options.group_defaults);
+    co_return ShareTerms{found.nonce(), groups::share_settings(settings), to_starts(found.topics())};
 }
 
 }  // namespace millrace::kafka::queue_service

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/base/text.h"
+#include "segmentstore/groups/group_settings.h"
 #include "server/os/machine.h"
 
 namespace millrace::server {
@@ -43,6 +44,17 @@ Result<std::vector<KafkaListener>> parse_listeners(std::string_view list, std::o
     return all;
 }
 
+Result<TopicSettings> parse_defaults(std::string_view list, auto checked) {
+    TopicSettings defaults;
+    for (std::string_view text : split(list, " ")) {
+        if (text.find('=') == std::string_view::npos)
+            return Error{ErrorCode::kInvalidArgument, "write each setting as NAME=VALUE, with spaces between them"};
+        const std::string name{take_until(text, '=')};
+        MR_TRY(defaults[name], checked(name, text));
+    }
+    return defaults;
+}
+
 }  // namespace
 
 Result<void> KafkaSettings::validate() const {
@@ -61,20 +73,19 @@ Result<void> KafkaSettings::validate() const {
     if (const Result<void> named = check_user_name("scope", *scope); !named)
         return wrong(scope, named.error().detail());
     if (const auto defaults = defaults_of_topics(); !defaults) return wrong(topic_defaults, defaults.error().detail());
+    if (const auto defaults = defaults_of_groups(); !defaults) return wrong(group_defaults, defaults.error().detail());
     if (*session_min > *session_max) return wrong(session_min, "it cannot be above " + session_max.flag());
     return ok();
 }
 
 Result<TopicSettings> KafkaSettings::defaults_of_topics() const {
-    TopicSettings defaults;
-    for (std::string_view text : split(*topic_defaults, " ")) {
-        if (text.find('=') == std::string_view::npos)
-            return Error{ErrorCode::kInvalidArgument, "write each setting as NAME=VALUE, with spaces between them"};
-        const std::string name{take_until(text, '=')};
-        MR_TRY(defaults[name], checked_topic_setting(name, text));
-    }
+    MR_TRY(TopicSettings defaults, parse_defaults(*topic_defaults, checked_topic_setting));
     MR_TRY_VOID(check_together(defaults));
     return defaults;
+}
+
+Result<TopicSettings> KafkaSettings::defaults_of_groups() const {
+    return parse_defaults(*group_defaults, kafka::groups::checked_group_default);
 }
 
 std::optional<std::uint16_t> KafkaSettings::listening_port() const { return parse_number<std::uint16_t>(*port); }

@@ -65,6 +65,15 @@ struct KafkaSettings {
                         "Defaults of the topics that Kafka's clients create from now on, such as "
                         "'retention.ms=604800000 max.message.bytes=4000000'",
                         {.placeholder = "SETTINGS"}};
+    Text group_defaults{
+        owner,
+        "kafka-group-defaults",
+        "",
+        "Values for the settings that a consumer group or a share group lacks, such as "
+        "'share.record.lock.duration.ms=60000 consumer.session.timeout.ms=20000'; give all nodes the same",
+        {.placeholder = "SETTINGS"}};
+    config::Setting<std::uint64_t> group_members_max{
+        owner, "kafka-group-members-max", 4096, "Most members of one Kafka group", {.min = 1, .max = 4096}};
     config::Setting<config::Duration> session_min{owner,
                                                   "kafka-session-min-seconds",
                                                   std::chrono::seconds{6},
@@ -99,6 +108,7 @@ struct KafkaSettings {
     // REQUIRES for all of these: loaded.
     Result<void> validate() const;
     Result<TopicSettings> defaults_of_topics() const;
+    Result<TopicSettings> defaults_of_groups() const;
     // Empty while the port is off.
     std::optional<std::uint16_t> listening_port() const;
     // Replaces the parts of `usual` that kafka-advertise gives.

@@ -76,6 +76,8 @@ struct Options {
     bool keeps_offsets = true;
     std::chrono::milliseconds session_min = std::chrono::seconds{6};
     std::chrono::milliseconds session_max = std::chrono::minutes{30};
+    std::size_t group_members_max = 4096;
+    std::map<std::string, std::string, std::less<>> group_defaults{};
     TopicSettings topic_defaults{};  // of the topics that the port creates
     bool has_tls = false;
 

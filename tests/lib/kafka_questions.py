@@ -441,8 +441,9 @@ def about_members(interview):
     ask("sync", *sync("g", ann, 1, ann))
     ask("sync again", *sync("g", ann, 1))
     probe("while stable", 1)
-    for version in range(6):
+    for version in range(7):
         ask(f"DescribeGroups {version}", *describe("g", version))
+    ask("DescribeGroups 6 of a missing group", *describe("mistyped", 6))
     ask("delete an offset that no member subscribes to", *delete_offset("g", "read"))
 
     bob = ask("a second member asks for an id", *join("g"))["memberId"]

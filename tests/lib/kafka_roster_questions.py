@@ -61,6 +61,7 @@ def about_rosters(interview: Any) -> None:
         "join a consumer group with another protocol": join("roster", protocolType="connect"),
         "join a share group": join("shared"),
         "DescribeGroups of a share group": describe("shared"),
+        "DescribeGroups 6 of a share group": describe("shared", 6),
         "describe other groups as consumer groups": ("ConsumerGroupDescribe", 1, {"groupIds": ["absent", "shared"]}),
         "describe other groups as share groups": ("ShareGroupDescribe", 1, {"groupIds": ["absent", "roster"]}),
         "list the share groups": ("ListGroups", 5, {"typesFilter": ["share"]}),

@@ -25,7 +25,7 @@ using Version = std::int16_t;
     X(Heartbeat, 12, 0, 4, 4)                    \
     X(LeaveGroup, 13, 0, 5, 4)                   \
     X(SyncGroup, 14, 0, 5, 4)                    \
-    X(DescribeGroups, 15, 0, 5, 5)               \
+    X(DescribeGroups, 15, 0, 6, 5)               \
     X(ListGroups, 16, 0, 5, 3)                   \
     X(SaslHandshake, 17, 0, 1, kNeverFlexible)   \
     X(ApiVersions, 18, 0, 4, 3)                  \

@@ -223,8 +223,10 @@ struct DescribeGroupsResponse {
         std::string protocol_data{};  // the name of the chosen protocol
         std::vector<Member> members{};
         std::int32_t authorized_operations = kOperationsOmitted;
+        NullableString error_message{};
         MR_WALK {
             MR_FIELD(error_code);
+            if (v.version >= 6) MR_FIELD(error_message);
             MR_FIELD(group_id);
             MR_FIELD(group_state);
             MR_FIELD(protocol_type);
