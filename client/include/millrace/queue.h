@@ -7,6 +7,7 @@
 #include <chrono>
 #include <cstdint>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "common/base/result.h"
@@ -22,6 +23,7 @@ struct QueueRecord {
     std::int32_t deliveries = 0;        // with this one
     std::chrono::milliseconds lock{0};  // from the take, and from each renewal
     std::string receipt{};              // any process may settle it
+    std::int32_t delivery_limit = 0;    // the record dies if this delivery is released; 0: it never does
 };
 
 class Queue {
@@ -31,15 +33,22 @@ public:
         kRelease,     // a worker should try again, up to the group's limit of deliveries
         kReject,      // the record becomes a dead letter
         kRenew,       // the work goes on, and the lock starts again
+        kReturn,      // a release for which the record is not to blame, so its delivery does not count
     };
     struct Settlement {
         std::string receipt;
         Verdict verdict = Verdict::kAccept;
+        std::chrono::milliseconds pause{0};  // with kReturn: until the record is ready again; ten minutes at most
     };
     enum class Outcome : std::uint8_t {
         kUnknown,  // its partition did not answer in time; settling it again is safe
         kDone,     // the verdict is durable
         kLost,     // the lock has ended: by its time, by a reset, or by a verdict, whose reply may have been lost
+    };
+
+    struct Round {
+        std::vector<Outcome> outcomes{};
+        std::vector<QueueRecord> records{};
     };
 
     // Destroy it before its client. That releases no lock.
@@ -52,6 +61,14 @@ public:
     // Errors: those of take(). After kInvalidArgument, nothing is settled.
     virtual Result<std::vector<Outcome>> settle(const std::vector<Settlement>& settlements,
                                                 std::chrono::milliseconds timeout) = 0;
+    // Does the work of settle() and take() in one call, and mostly with one sync. It waits for records only after the
+    // verdicts are given. Errors: those of take(). Settling the receipts again is then safe.
+    virtual Result<Round> settle_and_take(const std::vector<Settlement>& settlements, int limit,
+                                          std::chrono::milliseconds wait) {
+        MR_TRY(std::vector<Outcome> outcomes, settle(settlements, std::chrono::seconds{10}));
+        MR_TRY(std::vector<QueueRecord> records, take(limit, wait));
+        return Round{std::move(outcomes), std::move(records)};
+    }
 };
 
 }  // namespace millrace
