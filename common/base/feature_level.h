@@ -27,6 +27,10 @@ namespace feature {
 inline constexpr Feature kRefusedObjects{6};
 // Groups and bookmarks record the user to whom they belong.
 inline constexpr Feature kOwners{6};
+// New partitions follow all old segments, and the topic records where its old partitions ended.
+inline constexpr Feature kOrderedGrowth{6};
+// The stores of a new topic refuse a stream writer that ignores its hash.
+inline constexpr Feature kEnforcedHash{6};
 
 }  // namespace feature
 

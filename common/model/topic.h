@@ -48,7 +48,8 @@ struct PartitionSettings {
     std::int64_t delete_retention_ms = 86'400'000;
     std::int64_t min_compaction_lag_ms = 0;
     std::int64_t max_compaction_lag_ms = INT64_MAX;
-    bool kafka_hash = false;  // never changes; a store keeps it only for a recovery
+    bool kafka_hash = false;     // never changes
+    bool enforces_hash = false;  // the store refuses a stream writer that ignores Kafka's hash; never changes
     bool operator==(const PartitionSettings&) const = default;
 };
 

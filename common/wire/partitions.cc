@@ -17,7 +17,8 @@ enum PartitionFlag : std::uint8_t {
     kDeletesFlag = 2,
     kLogAppendTimeFlag = 4,
     kKafkaHashFlag = 8,
-    kAllFlags = 15
+    kEnforcesHashFlag = 16,
+    kAllFlags = 31
 };
 
 void put_text(const std::string& text, ByteBuffer& out) {
@@ -57,7 +58,8 @@ void put_partition_settings(const PartitionSettings& settings, BigEndianWriter& 
     out.i64(settings.version);
     out.u8(static_cast<std::uint8_t>((settings.compacts ? kCompactsFlag : 0) | (settings.deletes ? kDeletesFlag : 0) |
                                      (settings.log_append_time ? kLogAppendTimeFlag : 0) |
-                                     (settings.kafka_hash ? kKafkaHashFlag : 0)));
+                                     (settings.kafka_hash ? kKafkaHashFlag : 0) |
+                                     (settings.enforces_hash ? kEnforcesHashFlag : 0)));
     out.i32(settings.max_batch_bytes);
     out.i64(settings.retention_ms);
     out.i64(settings.delete_retention_ms);
@@ -84,6 +86,7 @@ Result<UpdatePartition> take_partition_request(BigEndianReader& in) {
     settings.deletes = (flags & kDeletesFlag) != 0;
     settings.log_append_time = (flags & kLogAppendTimeFlag) != 0;
     settings.kafka_hash = (flags & kKafkaHashFlag) != 0;
+    settings.enforces_hash = (flags & kEnforcesHashFlag) != 0;
     settings.max_batch_bytes = in.i32();
     settings.retention_ms = in.i64();
     settings.delete_retention_ms = in.i64();

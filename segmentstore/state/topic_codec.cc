@@ -11,6 +11,7 @@ constexpr std::uint8_t kSettingCompacts = 1;
 constexpr std::uint8_t kSettingDeletes = 2;
 constexpr std::uint8_t kSettingLogAppendTime = 4;
 constexpr std::uint8_t kSettingKafkaHash = 8;
+constexpr std::uint8_t kSettingEnforcesHash = 16;
 // In the number of a truncation: the rest of FrontTimes follows.
 constexpr std::uint64_t kLongTruncation = std::uint64_t{1} << 63;
 
@@ -67,7 +68,8 @@ void put_partition_settings(const PartitionSettings& settings, LittleEndianWrite
     out.i64(settings.version);
     out.u8(static_cast<std::uint8_t>(
         (settings.compacts ? kSettingCompacts : 0) | (settings.deletes ? kSettingDeletes : 0) |
-        (settings.log_append_time ? kSettingLogAppendTime : 0) | (settings.kafka_hash ? kSettingKafkaHash : 0)));
+        (settings.log_append_time ? kSettingLogAppendTime : 0) | (settings.kafka_hash ? kSettingKafkaHash : 0) |
+        (settings.enforces_hash ? kSettingEnforcesHash : 0)));
     out.i32(settings.max_batch_bytes);
     for (const std::int64_t ms : {settings.retention_ms, settings.delete_retention_ms, settings.min_compaction_lag_ms,
                                   settings.max_compaction_lag_ms}) {
@@ -78,7 +80,7 @@ void put_partition_settings(const PartitionSettings& settings, LittleEndianWrite
 PartitionSettings take_partition_settings(LittleEndianReader& in) {
     const std::int64_t version = in.i64();
     const std::uint8_t flags = in.u8();
-    if (flags > (kSettingCompacts | kSettingDeletes | kSettingLogAppendTime | kSettingKafkaHash)) in.fail();
+    if (flags >= 2 * kSettingEnforcesHash) in.fail();
     return {.version = version,
             .compacts = (flags & kSettingCompacts) != 0,
             .deletes = (flags & kSettingDeletes) != 0,
@@ -88,7 +90,8 @@ PartitionSettings take_partition_settings(LittleEndianReader& in) {
             .delete_retention_ms = in.i64(),
             .min_compaction_lag_ms = in.i64(),
             .max_compaction_lag_ms = in.i64(),
-            .kafka_hash = (flags & kSettingKafkaHash) != 0};
+            .kafka_hash = (flags & kSettingKafkaHash) != 0,
+            .enforces_hash = (flags & kSettingEnforcesHash) != 0};
 }
 
 void put_partition_spec(const PartitionSpec& spec, LittleEndianWriter& out) {

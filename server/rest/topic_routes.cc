@@ -30,7 +30,7 @@ Result<TopicSettingChanges> topic_settings_in(const Body& settings) {
 Answer create_topic(Call& call) {
     MR_CO_TRY(const std::string name, text_in(call.body, "name"));
     MR_CO_TRY(const std::int64_t partitions, number_in(call.body, "partitions", 1, kMaxPartitions, std::nullopt));
-    TopicConfig config{.partitions = static_cast<std::int32_t>(partitions)};
+    TopicConfig config{.partitions = static_cast<std::int32_t>(partitions), .kafka_hash = false};
     if (const Body* const settings = field_of(call.body, "settings")) {
         MR_CO_TRY(const TopicSettingChanges given, topic_settings_in(*settings));
         for (const auto& [setting, value] : given) {

@@ -370,6 +370,8 @@ TopicHandle TopicCache::to_topic(const std::string& scope, const records::Topic&
     for (const auto& setting : record.settings()) topic.settings[setting.name()] = setting.value();
     topic.applied = to_partition_settings(topic.settings, 0);
     topic.applied.kafka_hash = record.kafka_hash();
+    topic.applied.version = record.settings_version();
+    for (const auto& growth : record.growths()) topic.growths.emplace_back(growth.ends().begin(), growth.ends().end());
     topic.stream = stream;
     topic.size_rule = record.size_rule();
     topic.replicas = record.replicas();

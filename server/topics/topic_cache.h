@@ -52,6 +52,8 @@ struct Topic {
     std::int32_t replicas = 0;             // 0: nobody has chosen a replication factor
     std::vector<std::string> inherited{};  // the names in `settings` that have the server's defaults
     records::SizeRule size_rule = records::SIZE_UNSET;
+    // For each time that it got more partitions, oldest first: the end of each partition that it had before.
+    std::vector<std::vector<std::int64_t>> growths{};
 };
 inline TopicId id_of(const Topic& topic) { return to_topic_id(topic.id); }
 using TopicHandle = std::shared_ptr<const Topic>;

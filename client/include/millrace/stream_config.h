@@ -61,8 +61,9 @@ struct TopicConfig {
     std::map<std::string, std::string> settings{};
     // Each partition has one segment, so this cannot scale. A retention policy replaces the settings for retention.
     StreamConfig stream{};
-    // Millrace's writers choose a key's partition as Kafka's Java producer does. It cannot change later.
-    bool kafka_hash = false;
+    // Millrace's writers choose a key's partition as Kafka's Java producer does. It cannot change later. Pravega's
+    // writers need `false` for a topic with several partitions.
+    bool kafka_hash = true;
 };
 
 // A setting without a value returns to its default.

@@ -38,7 +38,7 @@ Task<Result<void>> KafkaPipeline::make_topics() {
         shape->is_plain = random_.one_in(shape == &input_ ? 3 : 6);
         shape->partitions = static_cast<std::int32_t>(random_.between(1, scene_.partitions + 1));
         // Retention follows the wall clock, which jumps by years.
-        TopicConfig config{shape->partitions, {{"retention.ms", "-1"}}};
+        TopicConfig config{shape->partitions, {{"retention.ms", "-1"}}, {}, false};
         config.stream.min_segments = shape->partitions;
         if (random_.one_in(3)) config.stream.scaling = {ScalingPolicy::By::kEvents, 5, 2};
         MR_CO_TRY_VOID(co_await (

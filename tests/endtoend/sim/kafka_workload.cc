@@ -47,7 +47,7 @@ Task<Result<void>> KafkaWorkload::make_topic() {
     client::StreamAdmin admin{client_};
     MR_CO_TRY([[maybe_unused]] const bool scope, co_await admin.create_scope(kTopicStream.scope));
     // Retention follows the wall clock, which jumps by years.
-    const TopicConfig config{scene_.partitions, {{"retention.ms", "-1"}}};
+    const TopicConfig config{scene_.partitions, {{"retention.ms", "-1"}}, {}, false};
     MR_CO_TRY([[maybe_unused]] const bool topic,
               co_await client::create_topic(client_, kTopicStream.scope, KafkaScene::kTopic, config));
     MR_CO_TRY(writer_, co_await client::WriterCore::open(client_, kTopicStream, {}));

@@ -145,9 +145,14 @@ class PackageTest(ExamplesTest):
                     )
 
     def test_the_program_of_the_last_release_compiles_links_and_runs(self):
+        text = interface("client_surface.cc")
+        for what, correction in json.loads(interface("corrected.json")).items():
+            if what.startswith("client_surface.cc"):
+                self.assertEqual(text.count(correction["released"]), 1, what)
+                text = text.replace(correction["released"], correction["now"])
         for compiler in COMPILERS:
             with self.subTest(compiler=compiler):
-                command(self.link(compiler, interface("client_surface.cc")))
+                command(self.link(compiler, text))
 
     def link(self, compiler, text):
         """Builds a program against the installed library, and returns its path."""
