@@ -18,15 +18,19 @@ inline void set_create_id(google::protobuf::Message& request, std::uint64_t id) 
     request.GetReflection()->MutableUnknownFields(&request)->AddFixed64(kCreateIdField, id);
 }
 
-// Returns 0 if the request has no id.
-inline std::uint64_t create_id(const google::protobuf::Message& request) {
+// Returns 0 if the request lacks the field.
+inline std::uint64_t added_number(const google::protobuf::Message& request, int number) {
     const google::protobuf::UnknownFieldSet& fields = request.GetReflection()->GetUnknownFields(request);
     for (int i = 0; i < fields.field_count(); ++i) {
         const google::protobuf::UnknownField& field = fields.field(i);
-        if (field.number() == kCreateIdField && field.type() == google::protobuf::UnknownField::TYPE_FIXED64)
+        if (field.number() == number && field.type() == google::protobuf::UnknownField::TYPE_FIXED64)
             return field.fixed64();
     }
     return 0;
+}
+
+inline std::uint64_t create_id(const google::protobuf::Message& request) {
+    return added_number(request, kCreateIdField);
 }
 
 }  // namespace millrace::proto

@@ -172,7 +172,7 @@ inline constexpr std::array<ControllerMethod, 46> kControllerMethods = {{
 }};
 
 // The calls that Millrace adds on the same port. A request is named only if its contents matter for access.
-inline constexpr std::array<ControllerMethod, 38> kOwnMethods = {{
+inline constexpr std::array<ControllerMethod, 39> kOwnMethods = {{
     {"getStatus", "", "", Permission::kRead, Resource::kRoot, Rule::kAlways, Token::kNone, Log::kNo, kOwnService},
     {"change", "Change", "", Permission::kReadUpdate, Resource::kRoot, Rule::kAlways, Token::kNone, Log::kYes,
      kOwnService},
@@ -194,6 +194,7 @@ inline constexpr std::array<ControllerMethod, 38> kOwnMethods = {{
      kOwnService},
     {"getAgeClock", "", "", Permission::kNone, Resource::kNode, Rule::kAlways, Token::kNone, Log::kNo, kOwnService},
     {"getSafeTime", "", "", Permission::kNone, Resource::kLogin, Rule::kAlways, Token::kNone, Log::kNo, kOwnService},
+    {"getTicket", "", "", Permission::kNone, Resource::kLogin, Rule::kAlways, Token::kNone, Log::kNo, kOwnService},
     {"getChanges", "", "", Permission::kNone, Resource::kNode, Rule::kAlways, Token::kNone, Log::kNo, kOwnService},
     {"refreshTransactions", "", "", Permission::kNone, Resource::kNode, Rule::kAlways, Token::kNone, Log::kNo,
      kOwnService},
