@@ -120,7 +120,11 @@ Task<void> Coordinator::load() {
     // The earlier owners may each have run for less than the usual wait.
     if (has_deletions || log_.has_losses()) erase_at_ = now();
     for (auto next = entries_.begin(); next != entries_.end();) {
-        std::visit([&](auto& one) { one.resume(context(0, 0), connection_number(loaded_at_)); }, next->second.state);
+        std::vector<Expulsion> expulsions;
+        Context resumed = context(0, 0);
+        resumed.expulsions = &expulsions;
+        std::visit([&](auto& one) { one.resume(resumed, connection_number(loaded_at_)); }, next->second.state);
+        log_expulsions(next->first, expulsions);
         account(next++);
     }
     wake_at(now());
@@ -145,7 +149,10 @@ container::Dependency Coordinator::run(const GroupKey& key, bool sees_offsets, c
         allowed.may_lack_groups = !doubt->committed.exists ||
                                   Time{allowed.wall_ms - doubt->committed.last_modified_ms} < rules_.offset_retention;
     }
+    std::vector<Expulsion> expulsions;
+    allowed.expulsions = &expulsions;
     step(group, allowed);
+    log_expulsions(key, expulsions);
 
     container::Dependency depends_on;
     if (Change change = container_->refusal() ? Change{} : group.take_change(); !change.is_empty()) {
@@ -162,6 +169,16 @@ container::Dependency Coordinator::run(const GroupKey& key, bool sees_offsets, c
     }
     account(place);
     return depends_on;
+}
+
+void Coordinator::log_expulsions(const GroupKey& key, const std::vector<Expulsion>& expulsions) {
+    for (const auto& [member, reason] : expulsions) {
+        const std::optional<std::uint64_t> dropped = expulsion_lines_.line(runtime_.clock.now());
+        if (!dropped) continue;
+        MR_LOG_INFO("a Kafka group has fenced or removed a member", {"group", key.scope + "/" + key.id},
+                    {"member", member.id}, {"client", member.client_id}, {"host", member.host}, {"reason", reason},
+                    {"lines_dropped", *dropped});
+    }
 }
 
 container::Dependency Coordinator::visit(const std::string& scope,

@@ -24,6 +24,7 @@
 
 #include "common/base/unique_function.h"
 #include "common/runtime/runtime.h"
+#include "common/telemetry/rate_limit.h"
 #include "segmentstore/groups/budget.h"
 #include "segmentstore/groups/group.h"
 #include "segmentstore/groups/group_log.h"
@@ -154,6 +155,7 @@ private:
     // Stores the step's change, and sends its markers.
     container::Dependency step_id(const GroupKey& key, bool is_news, const IdStep& step);
     void tick(const GroupKey& key);
+    void log_expulsions(const GroupKey& key, const std::vector<Expulsion>& expulsions);
     container::Lsn append(const GroupKey& key, Change change);
     // Updates the budget and the timers, and erases a group that does not exist.
     void account(Entries::iterator entry);
@@ -186,6 +188,7 @@ private:
     Ticket last_ticket_ = 0;
     std::optional<Clock::TimerId> timer_;
     Time timer_at_ = Time::max();
+    RateLimit expulsion_lines_{std::chrono::seconds{10}, 1000};  // a client can be fenced at will
 
     container::Lsn last_lsn_;
     Time last_append_{0};

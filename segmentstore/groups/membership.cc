@@ -188,6 +188,7 @@ Code Membership::replace_static(Member member, const Origin& origin, const Conte
         head_.protocol_type != kConsumerType || topics_of(member) == topics_of(old->second.member);
     const std::string old_leader = head_.leader;
     if (head_.leader == old->first) head_.leader = member.id;
+    context.note_expulsion(old->second.member, kReplacedReason);
     remove(old, Code::kFencedInstanceId);
     MemberEntry& entry = put(std::move(member));
     if (head_.phase == Phase::kStable && reads_the_same && choose_protocol() == head_.protocol) {
@@ -285,6 +286,7 @@ Code Membership::leave(const Claim& claim, const Context& context) {
     const auto holder = claim.member.empty() && claim.instance ? instances_.find(*claim.instance) : instances_.end();
     const std::string id = holder == instances_.end() ? claim.member : holder->second;
     if (const Code code = check(id, claim.instance); code != Code::kNone) return code;
+    if (holder != instances_.end()) context.note_expulsion(entries_.at(id).member, kRemovedReason);
     remove(entries_.find(id), Code::kUnknownMemberId);
     begin_rebalance(context);
     return Code::kNone;
@@ -302,7 +304,11 @@ void Membership::tick(const Context& context) {
         if (entry.join != 0 || entry.sync != 0) continue;
         // A static member may miss a rebalance, and keeps its place until its session ends.
         const bool lags = head_.phase == Phase::kJoining ? !entry.member.instance : entry.owes_sync;
-        if (entry.expires <= now || (is_late && lags)) remove(one, Code::kUnknownMemberId);
+        if (entry.expires > now && !(is_late && lags)) continue;
+        context.note_expulsion(entry.member, entry.expires <= now
+                                                 ? kSilentReason
+                                                 : "it has not finished a rebalance within its max.poll.interval.ms");
+        remove(one, Code::kUnknownMemberId);
     }
     if (is_late) deadline_ = Time::max();
     if (head_.phase == Phase::kJoining && is_late)
@@ -480,6 +486,7 @@ void Membership::resume(const Context& context) {
         is_whole = is_whole && std::ranges::any_of(entries_.begin()->second.member.protocols, is_common);
     if (!is_whole) {
         // A recovery has kept only a part of the changes. The members join again.
+        for (const auto& [id, entry] : entries_) context.note_expulsion(entry.member, kRecoveredReason);
         while (!entries_.empty()) remove(entries_.begin(), Code::kNone);
         instances_.clear();
         head_.phase = Phase::kJoining;

@@ -47,6 +47,11 @@ struct Expulsion {
     Member member;
     const char* reason;
 };
+// Both protocols give these reasons.
+inline constexpr const char* kSilentReason = "it has sent no heartbeat within its session timeout";
+inline constexpr const char* kReplacedReason = "another client has joined with its group.instance.id";
+inline constexpr const char* kRemovedReason = "a request has removed it by its group.instance.id";
+inline constexpr const char* kRecoveredReason = "a recovery has kept only a part of its group";
 
 // The circumstances of one step.
 struct Context {
@@ -80,6 +85,7 @@ struct Origin {
     Version version = 0;
     std::string client_id{};
     std::string host{};
+    std::int64_t connection = 0;  // differs between a client's connections
 };
 
 // A request names its sender with these values.

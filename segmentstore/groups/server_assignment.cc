@@ -100,11 +100,19 @@ BeatReply ServerAssignment::heartbeat(const Beat& beat, const Origin& origin, St
             return {.member_id = beat.member_id, .member_epoch = beat.member_epoch};
         }
         const auto holds = [&](PartitionKey one) { return held_since(member, one).has_value(); };
-        const bool has_lost_reply = beat.member_epoch == member.previous_epoch &&
-                                    (is_share() || (report && std::ranges::all_of(*report, holds))) &&
-                                    !MR_MUTANT("assignment.lost_reply_fences");
-        if (member.is_away || (beat.member_epoch != member.epoch && !has_lost_reply))
+        // A heartbeat that its client has given up may run after the next one, and raise the epoch a second time.
+        const bool is_recent = beat.member_epoch == member.previous_epoch ||
+                               (member.previous_epoch != kJoinEpoch && beat.member_epoch > member.previous_epoch &&
+                                beat.member_epoch < member.epoch);
+        // A heartbeat without a list says that the member's partitions have not changed.
+        const bool has_lost_reply =
+            is_recent && (!report || std::ranges::all_of(*report, holds)) && !MR_MUTANT("assignment.lost_reply_fences");
+        if (member.is_away || (beat.member_epoch != member.epoch && !has_lost_reply)) {
+            context.note_expulsion(member.client, is_recent && !member.is_away
+                                                      ? "it claims a partition that it has given up"
+                                                      : "its heartbeat has an outdated epoch");
             return {0, Code::kFencedMemberEpoch};
+        }
         renew(*old, context.now);
     } else if (MemberEntry* const holder = holder_of(beat.instance_id); holder != nullptr && holder != old) {
         // A classic static member never says that it leaves.
@@ -112,7 +120,7 @@ BeatReply ServerAssignment::heartbeat(const Beat& beat, const Origin& origin, St
         if (old != nullptr || !has_left) return {0, Code::kUnreleasedInstanceId};
         old = holder;
     }
-    // After any error, a client sends its subscription again.
+    // After most errors, a client sends its subscription again.
     const bool is_complete =
         beat.member_epoch == kJoinEpoch || beat.subscribed_topic_names || beat.subscribed_topic_regex;
     if (is_complete || old->stamp != inputs.stamp || beat.rebalance_timeout_ms >= 0 || beat.rack_id ||
@@ -132,9 +140,12 @@ BeatReply ServerAssignment::heartbeat(const Beat& beat, const Origin& origin, St
                        (head_.epoch != head_.target_epoch && member.owned.empty() && entry.slices.empty());
     const Time interval = waits ? std::min(kEagerHeartbeat, pace_.heartbeat) : pace_.heartbeat;
     BeatReply reply{0, Code::kNone, {}, beat.member_id, member.epoch, static_cast<std::int32_t>(interval.count())};
-    const bool repeats =
-        (is_complete || member.epoch != beat.member_epoch) && !MR_MUTANT("assignment.assignment_sent_once");
-    if (std::exchange(entry.is_told, true) && !repeats) return reply;
+    // When a heartbeat times out, librdkafka connects again and sends nothing that shows the lost reply.
+    const std::optional<std::int64_t> told_on = std::exchange(entry.told_on, origin.connection);
+    const bool has_reconnected = told_on != origin.connection && !MR_MUTANT("assignment.reconnect_goes_unnoticed");
+    const bool repeats = (is_complete || member.epoch != beat.member_epoch || has_reconnected) &&
+                         !MR_MUTANT("assignment.assignment_sent_once");
+    if (told_on && !repeats) return reply;
     reply.assignment = BeatReply::Assignment{};
     for (NamedAssignment named = with_names(partitions_of(entry)); auto& topic : named.topic_partitions)
         reply.assignment->topic_partitions.push_back({topic.topic_id, std::move(topic.partitions)});
@@ -182,6 +193,8 @@ Code ServerAssignment::update(MemberEntry* old, AssignedMember member, StepInput
         are_topics_changed_ = are_topics_changed_ || !grown.empty();
         MemberEntry entry{std::move(member)};
         if (old != nullptr) {
+            if (old->member.client.id != id && !old->member.is_away)
+                context.note_expulsion(old->member.client, kReplacedReason);
             entry.slices = old->slices;
             entry.deadline = entry.member.revoking.empty() ? Time::max() : old->deadline;
             erase_entry(*old);
@@ -240,10 +253,15 @@ void ServerAssignment::tick(const Context& context) {
     due_ = Time::max();
     for (auto next = entries_.begin(); next != entries_.end();) {
         const MemberEntry& entry = (next++)->second;
-        if (const Time end = std::min(entry.expires, entry.deadline); end > context.now)
+        if (const Time end = std::min(entry.expires, entry.deadline); end > context.now) {
             due_ = std::min(due_, end);
-        else
-            remove(entry, context.now);
+            continue;
+        }
+        context.note_expulsion(entry.member.client,
+                               entry.expires <= context.now
+                                   ? kSilentReason
+                                   : "it has not given up its partitions within its max.poll.interval.ms");
+        remove(entry, context.now);
     }
     assign_if_due(context.now);
 }
@@ -315,7 +333,7 @@ bool ServerAssignment::can_advance(const AssignedMember& member, const Report& r
 
 void ServerAssignment::advance(MemberEntry& entry, const Report& report, Time now) {
     AssignedMember& member = entry.member;
-    entry.is_told = false;
+    entry.told_on.reset();
     entry.deadline = Time::max();
     if (!MR_MUTANT("assignment.progress_not_stored")) changed_.insert(member.client.id);
     // Partitions go to others only together with a new epoch, which fences the member's delayed commits.
@@ -498,7 +516,10 @@ bool ServerAssignment::index() {
 void ServerAssignment::resume(const Context& context) {
     if (!index()) {
         // A recovery has kept only a part of the changes. The members join again.
-        for (const auto& [id, entry] : std::exchange(entries_, {})) changed_.insert(id);
+        for (const auto& [id, entry] : std::exchange(entries_, {})) {
+            context.note_expulsion(entry.member.client, kRecoveredReason);
+            changed_.insert(id);
+        }
         (void)index();
         head_.empty_since = context.now;
         raise_epoch();

@@ -109,7 +109,8 @@ private:
         Time expires{0};
         Time deadline = Time::max();  // for giving up its partitions
         std::uint64_t stamp = 0;      // of the last lookup
-        bool is_told = false;         // this coordinator has sent it its present partitions
+        // The connection on which this coordinator has sent it its present partitions.
+        std::optional<std::int64_t> told_on{};
     };
     // The partitions that a request reports as owned, if it reports any.
     using Report = std::optional<std::set<PartitionKey>>;

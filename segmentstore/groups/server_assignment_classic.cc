@@ -133,7 +133,9 @@ Code ServerAssignment::leave(const Claim& claim, const Context& context) {
     const MemberEntry* const holder = claim.member.empty() ? holder_of(claim.instance) : nullptr;
     const std::string id = holder != nullptr ? holder->member.client.id : claim.member;
     const Code code = is_share() ? Code::kUnknownMemberId : check(id, claim.instance);
-    if (code == Code::kNone) depart(entries_.at(id), false, context.now);
+    if (code != Code::kNone) return code;
+    if (holder != nullptr) context.note_expulsion(holder->member.client, kRemovedReason);
+    depart(entries_.at(id), false, context.now);
     return code;
 }
 

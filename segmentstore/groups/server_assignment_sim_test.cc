@@ -71,6 +71,7 @@ private:
         std::optional<Held> told{};  // an assignment that it has not applied yet
         bool must_report = false;
         bool sends_all = true;
+        std::int64_t connection = 0;
         std::vector<JoinGroupResponse::Member> led{};
         Held divided{};  // as a leader
         std::optional<Commit> delayed{};
@@ -113,10 +114,12 @@ private:
                 inputs.topics = inputs.classic_topics = {{1, {"t", static_cast<std::int32_t>(partitions_)}}};
         }
     }
-    BeatReply send(const Beat& beat) {
+    BeatReply send(const Beat& beat, std::int64_t connection = 0) {
+        const Origin origin{.connection = connection};
         BeatReply reply;
-        looked_up(
-            [&](StepInputs& inputs) { reply = group_.heartbeat(GroupType::kConsumer, beat, {}, inputs, context()); });
+        looked_up([&](StepInputs& inputs) {
+            reply = group_.heartbeat(GroupType::kConsumer, beat, origin, inputs, context());
+        });
         return reply;
     }
 
@@ -209,10 +212,16 @@ private:
             beat.subscribed_topic_names = {{"t"}};
             beat.server_assignor = assignor_;
         }
-        const BeatReply reply = send(beat);
+        const BeatReply reply = send(beat, one.connection);
         require(reply.error_code != Code::kFencedMemberEpoch && reply.error_code != Code::kGroupIdNotFound,
                 "a correct member is refused");
         const bool is_lost = has_faults_ && random_.one_in(8);
+        // After a timeout, librdkafka only connects again, and repeats its list if the lost heartbeat had one.
+        if (is_lost && !one.sends_all && random_.one_in(2)) {
+            ++one.connection;
+            one.must_report = beat.topic_partitions.has_value();
+            return;
+        }
         one.sends_all = is_lost || reply.error_code != Code::kNone;
         // The request has reported what the member owns, and the next reply replaces the assignment.
         if (one.sends_all) one.told.reset();
@@ -336,7 +345,7 @@ TEST(KafkaAssignmentMutants, TheWorkloadNoticesEachPlantedMistake) {
     for (const char* name :
          {"assignment.any_old_epoch_commits", "assignment.assignment_sent_once", "assignment.conversion_frees_revoked",
           "assignment.failover_frees_revoked", "assignment.lost_reply_fences", "assignment.progress_not_stored",
-          "assignment.silence_releases"}) {
+          "assignment.reconnect_goes_unnoticed", "assignment.silence_releases"}) {
         const sim::ScopedMutant mutant{name};
         std::uint64_t seed = 1;
         while (seed <= 100 && AssignmentWorkload{seed}.run().empty()) ++seed;

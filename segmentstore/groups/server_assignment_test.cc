@@ -16,18 +16,28 @@ using namespace std::chrono_literals;
 
 class KafkaAssignment : public ::testing::Test {
 protected:
-    Context context() { return {rules, random, now, room, room}; }
+    Context context() {
+        Context step{rules, random, now, room, room};
+        step.expulsions = &expulsions;
+        return step;
+    }
+    // The members that were expelled since the last call, each with the reason.
+    std::string expelled() {
+        std::string all;
+        for (const auto& [member, reason] : std::exchange(expulsions, {})) all += member.id + ": " + reason + ";";
+        return all;
+    }
     void store() {
         if (Change change = group.take_change(); !change.is_empty()) log.push_back(std::move(change));
     }
     BeatReply send(const Beat& beat) {
         StepInputs inputs;
-        BeatReply reply = group.heartbeat(type, beat, {}, inputs, context());
+        BeatReply reply = group.heartbeat(type, beat, origin, inputs, context());
         if (std::exchange(inputs.need, StepInputs::Need::kNothing) == StepInputs::Need::kTopics) {
             inputs.lookup = StepInputs::Lookup::kDone;
             inputs.topics = inputs.classic_topics = {{1, {"t", 2}}};
             inputs.starts = {{1, {"t", {{0, {0, 7}}}}}};
-            reply = group.heartbeat(type, beat, {}, inputs, context());
+            reply = group.heartbeat(type, beat, origin, inputs, context());
         }
         store();
         return reply;
@@ -58,6 +68,8 @@ protected:
     GroupType type = GroupType::kConsumer;
     Group group;
     std::vector<Change> log;
+    Origin origin;
+    std::vector<Expulsion> expulsions;
 };
 
 TEST_F(KafkaAssignment, AMemberThatKeepsARevokedPartitionIsRemoved) {
@@ -68,11 +80,67 @@ TEST_F(KafkaAssignment, AMemberThatKeepsARevokedPartitionIsRemoved) {
     EXPECT_EQ(count(send({"g", "a", 1})), 1u);
     EXPECT_EQ(count(send({"g", "b", 1})), 0u);
     EXPECT_EQ(send({"g", "a", 2}).error_code, Code::kFencedMemberEpoch);
+    EXPECT_EQ(expelled(), "a: its heartbeat has an outdated epoch;");
     pass(19s);
     EXPECT_EQ(send({"g", "a", 1}).member_epoch, 1);
     pass(1s);
     EXPECT_EQ(send({"g", "a", 1}).error_code, Code::kUnknownMemberId);
     EXPECT_EQ(count(send({"g", "b", 2})), 2u);
+    EXPECT_EQ(expelled(), "a: it has not given up its partitions within its max.poll.interval.ms;");
+    pass(45s);
+    EXPECT_EQ(expelled(), std::string{"b: "} + kSilentReason + ";");
+}
+
+TEST_F(KafkaAssignment, ALostReplyFencesNoMemberWhosePartitionsAreUnchanged) {
+    const auto raise_epoch = [this](const std::string& id) {
+        join(id);
+        send({"g", id, kLeaveEpoch});
+        pass(1s);
+    };
+    join("a");
+    raise_epoch("b");
+    const std::int32_t old = send({"g", "a", 1}).member_epoch;
+    raise_epoch("c");
+    const std::int32_t lost = send({"g", "a", old}).member_epoch;
+    ASSERT_GT(lost, old);
+    const BeatReply repeated = send({"g", "a", old});
+    EXPECT_EQ(repeated.member_epoch, lost);
+    EXPECT_EQ(count(repeated), 2u);
+
+    // A heartbeat that the client has given up runs late.
+    raise_epoch("d");
+    const std::int32_t newest = send({"g", "a", old}).member_epoch;
+    ASSERT_GT(newest, lost);
+    EXPECT_EQ(send({"g", "a", lost}).member_epoch, newest);
+    EXPECT_EQ(expelled(), "");
+    EXPECT_EQ(send({"g", "a", 1}).error_code, Code::kFencedMemberEpoch);
+}
+
+TEST_F(KafkaAssignment, AMemberThatConnectsAgainLearnsOfAPartitionWhoseReplyWasLost) {
+    join("a");
+    join("b");
+    pass(1s);
+    ASSERT_EQ(count(send({"g", "a", 1})), 1u);
+    ASSERT_EQ(count(send({"g", "b", 1})), 0u);
+    send({.member_id = "a", .member_epoch = 1, .topic_partitions = {{{to_topic_id(1), {0}}}}});
+    const BeatReply lost = send({"g", "b", 2});
+    ASSERT_EQ(lost.member_epoch, 2);
+    ASSERT_EQ(count(lost), 1u);
+    ++origin.connection;
+    EXPECT_EQ(count(send({"g", "b", 2})), 1u);
+    EXPECT_FALSE(send({"g", "b", 2}).assignment);
+}
+
+TEST_F(KafkaAssignment, TheServersDefaultsApplyUntilTheGroupHasItsOwn) {
+    rules.defaults = {{"consumer.heartbeat.interval.ms", "3000"}};
+    rules.members_max = 1;
+    EXPECT_EQ(join("a").heartbeat_interval_ms, 3000);
+    EXPECT_EQ(join("b").error_code, Code::kGroupMaxSizeReached);
+    ASSERT_FALSE(group.configure({{"consumer.heartbeat.interval.ms", "500"}}, context()));
+    EXPECT_EQ(send({"g", "a", 1}).heartbeat_interval_ms, 500);
+    EXPECT_TRUE(checked_group_default("share.delivery.count.limit", "7"));
+    EXPECT_FALSE(checked_group_default("share.delivery.count.limit", "0"));
+    EXPECT_FALSE(checked_group_default(kDeadLettersSetting, "dead"));
 }
 
 TEST_F(KafkaAssignment, AnOldEpochCommitsOnlyWhatTheMemberHasKept) {

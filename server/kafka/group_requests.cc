@@ -151,7 +151,8 @@ Failure failure_in_group(const Error& error) {
 
 groups::Origin origin_of(const Exchange& exchange) {
     const std::string& peer = exchange.caller().credentials.peer;
-    return {0, exchange.version(), exchange.header().client_id.value_or(""), "/" + peer.substr(0, peer.rfind(':'))};
+    return {0, exchange.version(), exchange.header().client_id.value_or(""), "/" + peer.substr(0, peer.rfind(':')),
+            groups::connection_number(exchange.connected_at())};
 }
 
 Task<Failure> run_as_member(Exchange& exchange, std::string id, GroupUse use, MemberStep step,
