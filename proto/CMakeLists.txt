@@ -7,7 +7,7 @@ protobuf_generate(
   LANGUAGE cpp
   PROTOC_OUT_DIR ${PROJECT_BINARY_DIR}/generated/proto
   PROTOS ${CMAKE_CURRENT_SOURCE_DIR}/controller/controller.proto ${CMAKE_CURRENT_SOURCE_DIR}/records/cluster.proto
-         ${CMAKE_CURRENT_SOURCE_DIR}/records/bookmarks.proto
+         ${CMAKE_CURRENT_SOURCE_DIR}/records/bookmarks.proto ${CMAKE_CURRENT_SOURCE_DIR}/records/histories.proto
          ${CMAKE_CURRENT_SOURCE_DIR}/records/controller.proto ${CMAKE_CURRENT_SOURCE_DIR}/records/log.proto
          ${CMAKE_CURRENT_SOURCE_DIR}/records/copy_calls.proto ${CMAKE_CURRENT_SOURCE_DIR}/records/queue_calls.proto
          ${CMAKE_CURRENT_SOURCE_DIR}/records/tables.proto ${CMAKE_CURRENT_SOURCE_DIR}/records/transaction_calls.proto
@@ -35,7 +35,7 @@ millrace_test(proto
   SOURCES proto_test.cc golden_test.cc comments_test.cc methods_test.cc testing/page_tables.cc testing/sample_bytes.cc
   USES proto model base)
 set(sources controller/controller.proto records/cluster.proto records/controller.proto records/log.proto
-  records/bookmarks.proto
+  records/bookmarks.proto records/histories.proto
   records/copy_calls.proto records/queue_calls.proto
   records/tables.proto records/transactions.proto records/disk.proto records/overview.proto records/schemas.proto
   records/kafka_groups.proto records/topic_calls.proto records/transaction_calls.proto testing/uncommented.proto)

@@ -268,7 +268,7 @@ Task<Result<void>> GroupAdmin::reset_to_checkpoint(GroupName group, Checkpoint c
     MR_CO_TRY(Config config, co_await without_deleted_streams(client_, stored));
     const std::string foreign = "the checkpoint does not belong to group " + group.to_string() + ": it ";
     for (auto& [stream, cut] : config.from) cut.clear();
-    for (const auto& [stream, offsets] : checkpoint.positions) {
+    for (const auto& [stream, offsets, history] : checkpoint.positions) {
         if (config.from.contains(stream)) {
             config.from[stream] = offsets;
             continue;

@@ -27,6 +27,8 @@ namespace feature {
 inline constexpr Feature kRefusedObjects{6};
 // Groups and bookmarks record the user to whom they belong.
 inline constexpr Feature kOwners{6};
+// Streams record their ended histories, and bookmarks the history of each position.
+inline constexpr Feature kHistories{6};
 // Changing calls carry tickets, and records keep those of their latest changes.
 inline constexpr Feature kTickets{6};
 // New partitions follow all old segments, and the topic records where its old partitions ended.

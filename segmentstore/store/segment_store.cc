@@ -131,6 +131,8 @@ Task<Result<void>> SegmentStoreImpl::open(GuardStorage guard) {
     journal_->ask_for_truncation();
     // Measure before the first append, so that a restart gives a full scope no room.
     if (options_.limits != nullptr) (void)co_await measure_scopes();
+    if (options_.before_listening)
+        MR_CO_TRY_VOID(co_await options_.before_listening(std::bind_front(&SegmentStoreImpl::length_of, this)));
     MR_CO_TRY_VOID(co_await listen());
     std::uint64_t segments = 0;
     for (const Shard::Report& report : reports()) segments += report.segments;
@@ -404,6 +406,19 @@ Task<std::optional<ContainerProgress>> SegmentStoreImpl::progress(ContainerId co
     const auto pass = background_.enter();
     if (!pass) co_return std::nullopt;
     co_return co_await (loop_of(container) == 0 ? look() : on(shard.runtime().executor, look));
+}
+
+Task<std::optional<std::int64_t>> SegmentStoreImpl::length_of(std::string segment) {
+    const ContainerId id = container_of(segment, options_.containers);
+    Shard& shard = shards_[loop_of(id)];
+    const auto look = [&]() -> Task<std::optional<std::int64_t>> {
+        const ContainerHandle& serving = shard.containers().find(id);
+        if (!serving) co_return std::nullopt;
+        const container::InfoOutcome info = serving->info(segment);
+        if (info.status != container::Status::kOk) co_return std::nullopt;
+        co_return info.length;
+    };
+    co_return co_await (loop_of(id) == 0 ? look() : on(shard.runtime().executor, look));
 }
 
 void SegmentStoreImpl::set_paused(ContainerId container, bool paused) {

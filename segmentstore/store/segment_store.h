@@ -126,6 +126,10 @@ struct SegmentStoreOptions {
     std::function<bool()> logs_lack_room = nullptr;
     // The data directory comes from a backup, so each container leaves a gap in the offsets of its topics.
     bool is_restored = false;
+    // Runs when the containers of the store's own journal have opened, and before any client can append. The length of
+    // a segment is empty if it is missing, or its container is halted. An error ends the start.
+    using LengthOf = std::function<Task<std::optional<std::int64_t>>(std::string segment)>;
+    std::function<Task<Result<void>>(LengthOf)> before_listening = nullptr;
     // Lets a simulation see the entries of each log: the container uses the result in the place of its log.
     std::function<log::DurableLog&(ContainerId, log::DurableLog&)> watch_log = nullptr;
 

@@ -83,6 +83,7 @@ private:
     void share_cache();
     Task<Result<void>> open_containers();
     Task<Result<void>> listen();
+    Task<std::optional<std::int64_t>> length_of(std::string segment);
     // The addresses of all ports, for the log.
     std::string addresses() const;
 

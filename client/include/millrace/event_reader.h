@@ -22,20 +22,24 @@ namespace millrace {
 // A place in a stream: the next byte to read in each listed segment. Earlier segments count as read, later ones as
 // unread. An empty map is not a position.
 //
-// A position stays valid for the life of the stream, across scaling and truncation. It can become invalid when the
-// stream is deleted and recreated, or the server is restored from a backup. create_reader() and
-// StreamManager::truncate() detect a position that names a segment the stream never had, lies beyond a segment's end,
-// or lies inside an event. They cannot detect one that happens to fall between two events of the new data. More than 64
-// KiB into a segment, they may also miss a position inside an event whose payload itself looks like events.
+// A position stays valid for the life of the stream, across scaling and truncation. Every call that takes one refuses
+// it with kInvalidArgument if it omits some keys. It refuses it with kFailedPrecondition if it comes from another
+// server, or lies behind events that a restore, a recovery or a failover has lost.
+//
+// A position without a history is refused only if it names a segment that the stream never had, lies beyond a segment's
+// end, or lies inside an event. More than 64 KiB into a segment, a payload that looks like events can hide the latter.
 struct Position {
     StreamName stream;
     std::map<SegmentId, std::int64_t> offsets;
+    // The stream's history when the position was taken, or 0. A stream begins a new one whenever it may lose events.
+    std::uint32_t history = 0;
 
-    // One line of printable ASCII: "scope/stream:<epoch>.<number>@<offset>,...".
+    // One line of printable ASCII: "scope/stream:<epoch>.<number>@<offset>,...~<history and check>".
     std::string to_string() const;
     // kInvalidArgument: the text is malformed; the detail explains how.
     static Result<Position> parse(std::string_view text);
-    bool operator==(const Position&) const = default;
+    // Compares the places, and ignores the histories.
+    bool operator==(const Position& other) const { return stream == other.stream && offsets == other.offsets; }
 };
 
 struct ReaderOptions {
