@@ -110,7 +110,8 @@ TEST(Error, AnswersItsThreeQuestions) {
 }
 
 TEST(ResultDeathTest, HasNoValueWithoutSuccess) {
-    EXPECT_DEATH((void)half(1).value(), "check failed");
+    EXPECT_DEATH((void)half(1).value(), "holds an error: .*" + half(1).error().detail());
+    EXPECT_DEATH((Result<void>{Error{ErrorCode::kSealed, "no more"}}.value()), "holds an error: .*no more");
     EXPECT_DEATH((void)half(2).error(), "check failed");
 }
 

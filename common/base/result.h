@@ -16,6 +16,9 @@
 
 namespace millrace {
 
+// Prints the error of a result whose value the program has asked for, and aborts.
+[[noreturn]] void check_failed(const Error& error);
+
 template <class T>
 class [[nodiscard]] Result {
 public:
@@ -47,17 +50,17 @@ public:
     bool ok() const { return holds_ == kValue; }
     explicit operator bool() const { return ok(); }
 
-    // REQUIRES: ok().
+    // Unless ok(), these print the error and end the program.
     T& value() & {
-        MR_CHECK(ok());
+        check();
         return value_;
     }
     const T& value() const& {
-        MR_CHECK(ok());
+        check();
         return value_;
     }
     T&& value() && {
-        MR_CHECK(ok());
+        check();
         return std::move(value_);
     }
     T& operator*() & { return value(); }
@@ -80,6 +83,10 @@ private:
     // kNothing remains only after a constructor of T has thrown.
     enum Holds : unsigned char { kValue, kError, kNothing };
 
+    void check() const {
+        if (!ok()) [[unlikely]]
+            check_failed(error());
+    }
     template <class Other>
     void take(Other&& other) {
         if (other.holds_ == kValue) {
@@ -118,7 +125,10 @@ public:
 
     bool ok() const { return !error_.has_value(); }
     explicit operator bool() const { return ok(); }
-    void value() const { MR_CHECK(ok()); }
+    void value() const {
+        if (error_) [[unlikely]]
+            check_failed(*error_);
+    }
 
     const Error& error() const& {
         MR_CHECK(!ok());
