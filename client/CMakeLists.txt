@@ -3,11 +3,13 @@
 # client: the C++ client library: event writer, event reader, stream manager; public headers in include/millrace.
 millrace_library(client
   SOURCES access/connector.cc access/login.cc access/profile.cc access/tokens.cc batch/batch.cc
-    bookmark/bookmark_calls.cc bookmark/bookmark_manager.cc bridge/drains.cc bytes/byte_reader.cc
+    bookmark/bookmark_calls.cc bookmark/bookmark_manager.cc bridge/contact_log.cc bridge/drains.cc
+    bridge/fork.cc bytes/byte_reader.cc
     bytes/byte_segment.cc bytes/byte_writer.cc client.cc control/controller_client.cc control/controller_list.cc
     control/controllers.cc group/balance.cc group/bookmarking.cc
     group/calls.cc group/codec.cc group/config.cc group/duties.cc group/feed.cc
-    group/frontier.cc group/group_admin.cc group/group_manager.cc group/inbox.cc group/leases.cc
+    group/frontier.cc group/group_admin.cc group/group_manager.cc group/group_reader.cc
+    group/inbox.cc group/leases.cc
     group/lost_streams.cc group/member.cc
     group/plan.cc group/replay_limits.cc group/replica.cc group/state.cc group/time_windows.cc group/versioned.cc
     queue/queue_calls.cc

@@ -3,6 +3,7 @@
 // The client factory. Only this file binds the client to a real event loop with its own thread.
 #include "millrace/client.h"
 
+#include <csignal>
 #include <thread>
 #include <utility>
 
@@ -22,6 +23,7 @@
 #include "client/writer/event_writer.h"
 #include "common/runtime/asio/asio_runtime.h"
 #include "common/telemetry/log.h"
+#include "common/telemetry/thread_log.h"
 
 namespace millrace {
 
@@ -29,7 +31,24 @@ namespace {
 
 // An event loop on a thread of its own. Call stop() before destruction.
 struct ClientThread {
-    ClientThread() { runtime.start_thread("millrace-client"); }
+    // All other threads descend from this one, and inherit its mask. So the program's signals reach only its own
+    // threads.
+    explicit ClientThread(decltype(ClientOptions::log) log) {
+        sigset_t blocked;
+        sigset_t before;
+        ::sigfillset(&blocked);
+        for (const int fault : {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGABRT, SIGTRAP, SIGSYS, SIGPROF})
+            ::sigdelset(&blocked, fault);
+        ::pthread_sigmask(SIG_BLOCK, &blocked, &before);
+        runtime.start_thread("millrace-client");
+        ::pthread_sigmask(SIG_SETMASK, &before, nullptr);
+        if (!log) return;
+        post(runtime.executor(), [log = std::move(log)] {
+            log_line::thread_observer() = [log](log_line::Level level, std::string_view line) {
+                log(static_cast<LogLevel>(level), line);
+            };
+        });
+    }
 
     client::Home find_home() {
         const client::Home nobody{runtime.executor(), std::thread::id{}};
@@ -42,6 +61,7 @@ struct ClientThread {
         runtime.join();
     }
 
+    client::ForkWatch fork_watch;
     AsioRuntime runtime{AsioRuntimeOptions{.disk_threads = 1, .blocking_threads = 1, .seed = std::nullopt}};
 };
 
@@ -68,7 +88,7 @@ struct ClientParts {
     client::ClientCore core;
 };
 
-class ClientOnAThread final : public Client {
+class ClientOnAThread final : public Client, public client::KeptAfterFork<ClientOnAThread> {
 public:
     explicit ClientOnAThread(std::shared_ptr<ClientParts> parts) : parts_{std::move(parts)} { core_.owner = parts_; }
 
@@ -158,7 +178,8 @@ Result<void> check_timeout(std::string_view name, std::chrono::milliseconds valu
 Result<std::unique_ptr<Client>> Client::create(ClientOptions options) {
     MR_TRY_VOID(check_timeout("connect_timeout", options.connect_timeout, false));
     MR_TRY_VOID(check_timeout("retry_timeout", options.retry_timeout, true));
-    auto thread = std::make_unique<ClientThread>();
+    MR_TRY_VOID(client::check_not_forked());
+    auto thread = std::make_unique<ClientThread>(options.log);
     const client::Home home = thread->find_home();
     auto connector = client::block_on<std::unique_ptr<client::Connector>>(
         home, [&] { return client::Connector::open(thread->runtime.bundle(), options); });

@@ -8,7 +8,7 @@ namespace millrace::client {
 
 namespace {
 
-class BookmarkFace final : public Bookmark {
+class BookmarkFace final : public Bookmark, public KeptAfterFork<BookmarkFace> {
 public:
     BookmarkFace(ClientCore& client, std::shared_ptr<BookmarkCore> core) : client_{client}, core_{std::move(core)} {}
 

@@ -9,6 +9,7 @@
 #include <thread>
 #include <utility>
 
+#include "client/bridge/fork.h"
 #include "client/bridge/mutex.h"
 #include "common/base/result.h"
 #include "common/runtime/executor.h"
@@ -27,6 +28,7 @@ struct Home {
 // itself.
 template <class T>
 Result<T> block_on(const Home& home, UniqueFunction<Task<Result<T>>()> start) {
+    MR_TRY_VOID(check_not_forked());
     if (home.is_here()) {
         return Error{ErrorCode::kFailedPrecondition,
                      "a blocking call on the client's own thread (from a callback) would wait for itself"};

@@ -8,6 +8,7 @@
 #include <memory>
 
 #include "client/client_core.h"
+#include "millrace/callbacks.h"
 
 namespace millrace::client {
 
@@ -22,6 +23,21 @@ void close_at_home(ClientCore& client, const std::shared_ptr<Object>& object) {
         co_await object->close();
         co_return ok();
     });
+}
+
+// Like block_on(), but returns at once. So `start` must own what it uses.
+template <class T>
+void start_at_home(ClientCore& client, UniqueFunction<Task<Result<T>>()> start, Completion<T> done) {
+    if (!done) done = [](const Result<T>&) {};
+    if (ForkWatch::is_child()) return done(forked_error());
+    spawn(client.runtime.executor,
+          [&gate = client.gate, start = std::move(start), done = std::move(done)]() mutable -> Task<void> {
+              const Result<Gate::Pass> pass = gate.enter();
+              if (!pass) co_return done(pass.error());
+              Result<T> result = co_await start();
+              start = nullptr;
+              std::exchange(done, nullptr)(std::move(result));
+          });
 }
 
 // Accepts any timeout, including milliseconds::max().

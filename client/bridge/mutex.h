@@ -4,9 +4,11 @@
 // thread-safety analysis. The executor holds a lock only long enough to move shared data.
 #pragma once
 
+#include <algorithm>
 #include <chrono>
 #include <condition_variable>
 #include <mutex>
+#include <optional>
 
 #define MR_CAPABILITY(name) __attribute__((capability(name)))
 #define MR_SCOPED_CAPABILITY __attribute__((scoped_lockable))
@@ -50,6 +52,15 @@ public:
         std::unique_lock<std::mutex> lock{mutex.mutex_, std::adopt_lock};
         condition_.wait_for(lock, duration);
         lock.release();
+    }
+    // Waits until `is_done` holds, and returns false if `timeout` passes first. `is_done` runs under the lock.
+    template <class Predicate>
+    bool wait(Mutex& mutex, std::optional<std::chrono::milliseconds> timeout, Predicate is_done) MR_REQUIRES(mutex) {
+        constexpr std::chrono::milliseconds kLongest = std::chrono::years{100};
+        std::unique_lock<std::mutex> lock{mutex.mutex_, std::adopt_lock};
+        const bool done = condition_.wait_for(lock, std::min(timeout.value_or(kLongest), kLongest), is_done);
+        lock.release();
+        return done;
     }
     void notify_all() { condition_.notify_all(); }
 

@@ -63,7 +63,7 @@ private:
     Gate gate_;
 };
 
-class BlockingByteReader final : public ByteReader {
+class BlockingByteReader final : public ByteReader, public KeptAfterFork<BlockingByteReader> {
 public:
     BlockingByteReader(ClientCore& client, const StreamName& stream)
         : client_{client}, prefetcher_{std::make_shared<BytePrefetcher>(client, stream)} {}

@@ -87,7 +87,7 @@ struct ByteSender final : Drain {
     bool is_loss_known MR_GUARDED_BY(mutex) = false;
 };
 
-class BlockingByteWriter final : public ByteWriter {
+class BlockingByteWriter final : public ByteWriter, public KeptAfterFork<BlockingByteWriter> {
 public:
     BlockingByteWriter(ClientCore& client, const StreamName& stream)
         : client_{client}, stream_{stream}, sender_{std::make_shared<ByteSender>(client, stream)} {
@@ -146,6 +146,7 @@ public:
     }
 
     void abandon() override {
+        if (ForkWatch::is_child()) return;
         ByteSender& sender = *sender_;
         const MutexLock lock{sender.mutex};
         sender.is_loss_known = true;
@@ -174,6 +175,7 @@ public:
 
 private:
     Result<void> check_thread() const {
+        MR_TRY_VOID(check_not_forked());
         if (!client_.home.is_here()) return ok();
         return Error{ErrorCode::kFailedPrecondition, "a byte writer may block, so a callback must not use it"};
     }

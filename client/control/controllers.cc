@@ -7,6 +7,7 @@
 #include <map>
 #include <utility>
 
+#include "client/bridge/contact_log.h"
 #include "client/control/controller_list.h"
 #include "client/segment/retry.h"
 #include "common/base/error_reasons.h"
@@ -208,7 +209,12 @@ Task<Result<std::string>> Controllers::attempt(MemberPtr member, std::string met
 
 Task<Result<std::string>> Controllers::send(MemberPtr member, std::string method, std::string body, Deadline deadline) {
     auto reply = co_await member->channel->call(std::move(method), std::move(body), deadline);
-    if (is_answer(reply)) heard_at_ = member->heard_at = runtime_.clock.now();
+    if (is_answer(reply)) {
+        heard_at_ = member->heard_at = runtime_.clock.now();
+        log_reached(member->address.to_string());
+    } else if (!gate_.closed()) {
+        log_lost(member->address.to_string(), reply.error());
+    }
     co_return reply;
 }
 

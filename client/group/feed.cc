@@ -14,7 +14,7 @@ std::int64_t Feed::end_of(const Segment& segment) const {
 void Feed::assign(const Offsets& held) {
     if (gate_.closed()) return;
     share_bytes_ = read_ahead_share(memory_bytes_, held.size());
-    for (const auto& lane : inbox_.assign(held)) {
+    for (const auto& lane : inbox_.assign(held, &state_)) {
         const std::int64_t offset = held.at(lane->segment);
         // The protocol cannot cancel a read. Reuse the pending one, so that reads do not pile up when an idle segment
         // moves back and forth between readers.

@@ -23,6 +23,8 @@ public:
     // Starts and stops fetching so that it matches `held`.
     void assign(const Offsets& held);
     Task<void> stop();
+    // Any thread.
+    std::uint64_t retries() const { return context_.retries(); }
 
 private:
     // Lives in the coroutine frame of run().

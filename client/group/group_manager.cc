@@ -1,95 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/group/group_manager.h"
 
-#include <algorithm>
 #include <utility>
 
+#include "client/bridge/home_object.h"
 #include "client/group/group_admin.h"
-#include "client/group/member.h"
-#include "client/transaction/transactional_writer.h"
+#include "client/group/group_reader.h"
 
 namespace millrace::client {
 
 namespace {
 
-class GroupReaderFace final : public GroupReader {
-public:
-    GroupReaderFace(ClientCore& client, std::shared_ptr<group::Member> member, std::function<Result<void>()> flush,
-                    bool with_bookmark)
-        : client_{client}, member_{std::move(member)}, flush_{std::move(flush)}, with_bookmark_{with_bookmark} {}
-
-    ~GroupReaderFace() override {
-        if (closed_) return;
-        if (client_.home.is_here()) {
-            // A callback cannot wait for the client's thread.
-            client_.gate.spawn(client_.runtime.executor,
-                               [member = member_]() -> Task<void> { (void)co_await member->leave(); });
-        } else {
-            (void)block_on<void>(client_.home, [this] { return member_->leave(); });
-        }
-    }
-
-    Result<Next> next(std::chrono::milliseconds timeout) override {
-        const Clock& clock = client_.runtime.clock;
-        group::Millis now = clock.uptime();
-        const group::Millis end = now + std::clamp<group::Millis>(timeout, {}, std::chrono::years{1});
-        for (;; now = clock.uptime()) {
-            auto next = member_->inbox().poll(now);
-            if (!next && with_bookmark_) return Next{Outcome::kCommitDue};
-            if (!next) {
-                MR_TRY_VOID(settle());
-                continue;
-            }
-            if (!next->ok() || (*next)->outcome != Outcome::kTimedOut || now >= end) return std::move(*next);
-            if (client_.home.is_here()) return in_callback();
-            member_->inbox().wait(end - now);
-        }
-    }
-
-    Result<void> commit_with(const std::vector<Transaction*>& transactions) override {
-        if (!with_bookmark_) return GroupReader::commit_with(transactions);
-        MR_TRY(const TransactionCores cores, cores_of(client_, transactions));
-        return block_on<void>(client_.home, [&] { return member_->commit_with(cores); });
-    }
-
-    Result<void> commit() override {
-        if (with_bookmark_) return commit_with({});
-        MR_TRY_VOID(settle());
-        return block_on<void>(client_.home, [this] { return member_->commit(); });
-    }
-
-    Result<void> close() override {
-        if (closed_) return *closed_;
-        if (client_.home.is_here()) return in_callback();
-        if (!with_bookmark_) MR_TRY_VOID(settle());
-        return closed_.emplace(block_on<void>(client_.home, [this] { return member_->leave(); }));
-    }
-
-    Result<TimeWindow> time_window(const StreamName& stream) override {
-        return block_on<TimeWindow>(client_.home, [&] { return member_->time_window(stream); });
-    }
-    const std::string& name() const override { return member_->name(); }
-
-private:
-    static Error in_callback() {
-        return {ErrorCode::kFailedPrecondition, "a group reader cannot wait in a callback of its client"};
-    }
-
-    Result<void> settle() {
-        if (flush_) MR_TRY_VOID(flush_());
-        member_->inbox().settle();
-        return ok();
-    }
-
-    ClientCore& client_;
-    const std::shared_ptr<group::Member> member_;
-    const std::function<Result<void>()> flush_;
-    const bool with_bookmark_;
-    std::optional<Result<void>> closed_;
-};
-
 class GroupManagerFace final : public GroupManager {
     using Admin = group::GroupAdmin;
+    using Reader = std::unique_ptr<GroupReader>;
 
 public:
     explicit GroupManagerFace(ClientCore& client) : client_{client}, admin_{client} {}
@@ -122,24 +46,25 @@ public:
         return call(&Admin::release, name, position);
     }
 
-    Result<std::unique_ptr<GroupReader>> join(const GroupName& name, GroupReaderOptions options) override {
-        return add_reader(name, std::move(options), false);
+    Result<Reader> join(const GroupName& name, GroupReaderOptions options) override {
+        return block_on<Reader>(client_.home, joining(name, std::move(options), false));
     }
-    Result<std::unique_ptr<GroupReader>> join_with_bookmark(const GroupName& name,
-                                                            GroupReaderOptions options) override {
-        if (options.flush)
-            return Error{ErrorCode::kInvalidArgument, "a reader with a bookmark takes no GroupReaderOptions::flush"};
-        return add_reader(name, std::move(options), true);
+    Result<Reader> join_with_bookmark(const GroupName& name, GroupReaderOptions options) override {
+        return block_on<Reader>(client_.home, joining(name, std::move(options), true));
+    }
+    void join_async(const GroupName& name, GroupReaderOptions options, Completion<Reader> done) override {
+        start_at_home<Reader>(client_, joining(name, std::move(options), false), std::move(done));
+    }
+    void join_with_bookmark_async(const GroupName& name, GroupReaderOptions options, Completion<Reader> done) override {
+        start_at_home<Reader>(client_, joining(name, std::move(options), true), std::move(done));
     }
 
 private:
-    Result<std::unique_ptr<GroupReader>> add_reader(const GroupName& name, GroupReaderOptions options,
-                                                    bool with_bookmark) {
-        auto flush = std::exchange(options.flush, {});
-        const auto start = [&] { return group::Member::join(client_, name, options, with_bookmark); };
-        MR_TRY(auto member, block_on<std::shared_ptr<group::Member>>(client_.home, start));
-        return std::unique_ptr<GroupReader>{
-            std::make_unique<GroupReaderFace>(client_, std::move(member), std::move(flush), with_bookmark)};
+    UniqueFunction<Task<Result<Reader>>()> joining(const GroupName& name, GroupReaderOptions options,
+                                                   bool with_bookmark) {
+        return [&client = client_, name, options = std::move(options), with_bookmark] {
+            return join_group(client, name, options, with_bookmark);
+        };
     }
 
     template <class T, class... Arguments>

@@ -10,26 +10,34 @@ namespace millrace::client::group {
 
 void Inbox::notify() {
     if (!std::exchange(changed_, true)) condition_.notify_all();
+    fire(ready_);
 }
 
 void Inbox::purge() {
     std::erase_if(items_, [](const auto& item) { return item.first->phase != Lane::Phase::kReading; });
 }
 
-std::vector<std::shared_ptr<Lane>> Inbox::assign(const Offsets& held) {
+std::vector<std::shared_ptr<Lane>> Inbox::assign(const Offsets& held, const State* state) {
     const MutexLock lock{mutex_};
-    const std::size_t dropped = std::erase_if(lanes_, [&](const auto& entry) {
+    const std::size_t dropped = std::erase_if(lanes_, [&](const auto& entry) MR_REQUIRES(mutex_) {
         if (held.contains(entry.first)) return false;
         entry.second->phase = Lane::Phase::kDropped;
         entry.second->room.notify_all();
+        if (entry.second->is_announced) lost_lanes_.push_back(entry.second);
+        if (by_hand_) std::erase(unsettled_, entry.second);
         return true;
     });
     if (dropped > 0) purge();
+    if (announces_ && (dropped > 0 || lanes_.size() < held.size())) {
+        may_have_moves_ = true;
+        notify();
+    }
     std::vector<std::shared_ptr<Lane>> added;
     if (lanes_.size() == held.size()) return added;
     for (const auto& [segment, offset] : held) {
         if (lanes_.contains(segment)) continue;
-        added.push_back(std::make_shared<Lane>(segment, &*streams_.insert(segment.stream).first, offset));
+        added.push_back(
+            std::make_shared<Lane>(segment, &*streams_.insert(segment.stream).first, state->range_of(segment), offset));
         lanes_.emplace(segment, added.back());
     }
     return added;
@@ -61,6 +69,7 @@ void Inbox::shrink_to(std::size_t count) {
     std::ranges::partition(reading, [](const Lane* lane) { return lane->returned != lane->finished; });
     if (reading[count]->returned != reading[count]->finished) must_settle_ = true;
     for (std::size_t i = count; i < reading.size(); ++i) reading[i]->phase = Lane::Phase::kReleasing;
+    may_have_moves_ = announces_;
     purge();
     notify();
 }
@@ -80,7 +89,7 @@ void Inbox::announce(const std::optional<std::string>& checkpoint) {
 
 void Inbox::request_settle() {
     const MutexLock lock{mutex_};
-    if (unsettled_.empty()) return;
+    if (unsettled_.empty() || by_hand_) return;
     must_settle_ = true;
     notify();
 }
@@ -95,7 +104,7 @@ Progress Inbox::progress() {
     const MutexLock lock{mutex_};
     Progress progress{finished(), {}, {}, at_checkpoint_};
     for (const auto& [segment, lane] : lanes_) {
-        if (lane->returned != lane->finished) continue;
+        if (lane->returned != lane->finished || lane->is_announced) continue;
         if (lane->phase == Lane::Phase::kReleasing) progress.released.push_back(segment);
         if (lane->phase == Lane::Phase::kDrained) progress.completed.push_back(lane->completion);
     }
@@ -156,13 +165,14 @@ std::optional<Result<GroupReader::Next>> Inbox::poll(Millis uptime) {
     using Outcome = GroupReader::Outcome;
     const MutexLock lock{mutex_};
     changed_ = false;
+    if (may_have_moves_) return std::nullopt;
     if (failed_) return *failed_;
     if (std::exchange(lost_, false)) return Next{Outcome::kRejoined};
     if (must_settle_) return std::nullopt;
     if (failing_) return take_failure(*failing_);
     if (uptime >= lease_until_) return Next{};
     if (checkpoint_ && !at_checkpoint_) {
-        if (!unsettled_.empty()) return std::nullopt;
+        if (!unsettled_.empty()) return await_finish();
         if (!is_silent(*checkpoint_) && !std::exchange(checkpoint_returned_, true)) {
             return Next{.outcome = Outcome::kCheckpoint, .checkpoint = *checkpoint_};
         }
@@ -172,7 +182,7 @@ std::optional<Result<GroupReader::Next>> Inbox::poll(Millis uptime) {
     for (; !items_.empty(); items_.pop_front()) {
         const auto* const gap = std::get_if<Gap>(&items_.front().second);
         if (gap == nullptr || gap->error) break;
-        advance(items_.front().first, gap->resume_at);
+        pass_gap(items_.front().first, gap->resume_at);
     }
     if (items_.empty()) return Next{at_end_ ? Outcome::kEndOfStream : Outcome::kTimedOut};
     return take_item();
@@ -184,7 +194,7 @@ std::optional<Result<GroupReader::Next>> Inbox::take_item() {
     auto [lane, item] = std::move(items_.front());
     items_.pop_front();
     if (auto* gap = std::get_if<Gap>(&item)) {
-        advance(lane, gap->resume_at);
+        pass_gap(lane, gap->resume_at);
         return std::move(gap->error).value();
     }
     // The successors wait until the application has finished this segment's events.
@@ -195,7 +205,7 @@ std::optional<Result<GroupReader::Next>> Inbox::take_item() {
 
 std::optional<Result<GroupReader::Next>> Inbox::take_failure(const Error& error) {
     // The member stores the position and leaves, so that a failed reader does not block its group.
-    if (!unsettled_.empty()) return std::nullopt;
+    if (!unsettled_.empty()) return await_finish();
     post(executor_, progressed_);
     return failed_.emplace(error);
 }
@@ -210,6 +220,7 @@ std::optional<Result<GroupReader::Next>> Inbox::take_event() {
     Event& event = (*next)->event;
     const std::size_t size = take_frame(run, 0, event);
     advance(lane, event.offset + positions_of(event));
+    (*next)->end_offset = lane->event_end = lane->returned;
     lane->buffered_bytes -= size;
     run = run.slice(size);
     if (run.empty()) {
@@ -224,17 +235,100 @@ void Inbox::advance(const std::shared_ptr<Lane>& lane, std::int64_t offset) {
     lane->returned = offset;
 }
 
+void Inbox::pass_gap(const std::shared_ptr<Lane>& lane, std::int64_t offset) {
+    if (by_hand_ && lane->returned == lane->finished) {
+        lane->returned = lane->finished = offset;
+    } else {
+        advance(lane, offset);
+    }
+}
+
+std::optional<Result<GroupReader::Next>> Inbox::await_finish() const {
+    if (by_hand_) return GroupReader::Next{};
+    return std::nullopt;
+}
+
+bool Inbox::announce_moves(const std::function<void(const SegmentKeys&, bool leaves)>& announce) {
+    const auto keys_of = [](const Lane& lane) {
+        return SegmentKeys{*lane.stream, lane.segment.id, lane.range, lane.phase == Lane::Phase::kDropped};
+    };
+    std::vector<std::pair<std::shared_ptr<Lane>, SegmentKeys>> leaving;
+    std::vector<SegmentKeys> arrived;
+    {
+        const MutexLock lock{mutex_};
+        if (!std::exchange(may_have_moves_, false)) return false;
+        for (const auto& lane : std::exchange(lost_lanes_, {})) {
+            if (lane->is_announced) leaving.emplace_back(lane, keys_of(*lane));
+        }
+        for (const auto& [segment, lane] : lanes_) {
+            if (lane->phase == Lane::Phase::kReading) {
+                if (!std::exchange(lane->is_announced, true)) arrived.push_back(keys_of(*lane));
+            } else if (lane->is_announced && lane->returned == lane->finished) {
+                leaving.emplace_back(lane, keys_of(*lane));
+            }
+        }
+    }
+    for (const auto& [lane, keys] : leaving) {
+        announce(keys, true);
+        const MutexLock lock{mutex_};
+        lane->is_announced = false;
+    }
+    if (!leaving.empty()) post(executor_, progressed_);
+    for (const SegmentKeys& keys : arrived) announce(keys, false);
+    return true;
+}
+
 void Inbox::settle() {
     const MutexLock lock{mutex_};
-    for (const auto& lane : unsettled_) lane->finished = lane->returned;
-    unsettled_.clear();
+    if (!by_hand_) {
+        for (const auto& lane : unsettled_) lane->finished = lane->returned;
+        unsettled_.clear();
+    }
     must_settle_ = false;
+    may_have_moves_ = announces_;
     post(executor_, progressed_);
 }
 
-void Inbox::wait(std::chrono::nanoseconds duration) {
+void Inbox::finish(const Segment& segment, std::int64_t offset) {
     const MutexLock lock{mutex_};
-    if (!changed_) condition_.wait_for(mutex_, duration);
+    const auto found = lanes_.find(segment);
+    if (found == lanes_.end()) return;
+    Lane& lane = *found->second;
+    // The event may be from before a loss, after which the reader has got the segment again.
+    if (offset <= lane.finished || offset > lane.event_end) return;
+    lane.finished = offset == lane.event_end ? lane.returned : offset;
+    if (lane.finished != lane.returned) return;
+    std::erase(unsettled_, found->second);
+    if (lane.phase != Lane::Phase::kReading) {
+        may_have_moves_ = announces_;
+        post(executor_, progressed_);
+    }
+    if (may_have_moves_ || checkpoint_ || failing_ || !items_.empty()) notify();
+}
+
+bool Inbox::wait(std::chrono::nanoseconds duration) {
+    const MutexLock lock{mutex_};
+    if (!changed_ && !is_interrupted_) condition_.wait_for(mutex_, duration);
+    return !std::exchange(is_interrupted_, false);
+}
+
+void Inbox::interrupt() {
+    const MutexLock lock{mutex_};
+    is_interrupted_ = true;
+    condition_.notify_all();
+}
+
+void Inbox::when_ready(Ready ready, bool is_ready) {
+    const MutexLock lock{mutex_};
+    fire(ready_, std::move(ready));
+    if (is_ready || changed_) fire(ready_);
+}
+
+ReaderStats Inbox::stats() {
+    const MutexLock lock{mutex_};
+    ReaderStats stats{.segments = lanes_.size()};
+    for (const auto& [segment, lane] : lanes_) stats.buffered_bytes += lane->buffered_bytes;
+    return stats;
 }
 
 }  // namespace millrace::client::group

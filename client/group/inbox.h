@@ -10,6 +10,7 @@
 #include <memory>
 
 #include "client/bridge/mutex.h"
+#include "client/bridge/ready.h"
 #include "client/group/leases.h"
 #include "common/runtime/signal.h"
 #include "millrace/reader_group.h"
@@ -20,18 +21,21 @@ namespace millrace::client::group {
 struct Lane {
     enum class Phase : std::uint8_t { kReading, kReleasing, kDrained, kDropped };
 
-    Lane(Segment segment_in, const StreamName* stream_in, std::int64_t offset)
-        : segment{std::move(segment_in)}, stream{stream_in}, returned{offset}, finished{offset} {}
+    Lane(Segment segment_in, const StreamName* stream_in, KeyRange range_in, std::int64_t offset)
+        : segment{std::move(segment_in)}, stream{stream_in}, range{range_in}, returned{offset}, finished{offset} {}
 
     const Segment segment;
     const StreamName* const stream;  // outlives the lane, for GroupReader::Next
+    const KeyRange range;
 
     // Guarded by the inbox's mutex.
     Phase phase = Phase::kReading;
     std::int64_t returned;
     std::int64_t finished;
     std::size_t buffered_bytes = 0;
+    std::int64_t event_end = 0;  // of the last returned event; only gaps lie between it and `returned`
     bool full = false;
+    bool is_announced = false;  // the application has heard that it has the segment, and not yet that it leaves
 
     // Executor-confined.
     Signal room;
@@ -58,13 +62,16 @@ public:
     using Item = std::variant<Bytes, Gap, End, Error>;
 
     // The inbox posts `progressed` to the executor when progress() has changed.
-    Inbox(Executor executor, std::function<void()> progressed)
-        : executor_{std::move(executor)}, progressed_{std::move(progressed)} {}
+    Inbox(Executor executor, const GroupReaderOptions& options, std::function<void()> progressed)
+        : executor_{std::move(executor)},
+          announces_{options.on_assigned || options.on_revoked},
+          by_hand_{options.finish_by_hand},
+          progressed_{std::move(progressed)} {}
 
     // ---- The executor's side ----
 
     // Drops the lanes that are not in `held`, and returns the newly created ones.
-    std::vector<std::shared_ptr<Lane>> assign(const Offsets& held);
+    std::vector<std::shared_ptr<Lane>> assign(const Offsets& held, const State* state = nullptr);
     void push(std::shared_ptr<Lane> lane, Item item);
     enum class Demand : std::uint8_t { kMore, kFull, kNone };
     // After kFull, wait on the lane's `room` signal for a change.
@@ -88,27 +95,48 @@ public:
 
     // ---- The application's side: one thread at a time ----
 
-    // Returns kTimedOut if there is nothing to return now, and nothing if the caller must flush and settle() first.
+    // Returns kTimedOut if there is nothing to return now, and nothing if the caller must first announce_moves(), or
+    // else flush and settle().
     std::optional<Result<GroupReader::Next>> poll(Millis uptime);
+    // Calls `announce` for each segment that leaves, and then for each that has arrived. Returns whether it has looked.
+    bool announce_moves(const std::function<void(const SegmentKeys&, bool leaves)>& announce);
     void settle();
-    // Returns early if anything has changed since the last poll().
-    void wait(std::chrono::nanoseconds duration);
+    // Returns early if anything has changed since the last poll(). Returns false once after interrupt().
+    bool wait(std::chrono::nanoseconds duration);
+    // Calls `ready`, under the lock, when anything has changed since the last poll(); or at once if `is_ready`.
+    void when_ready(Ready ready, bool is_ready);
+
+    // ---- Any thread ----
+
+    // Finishes the segment's events up to `offset`. REQUIRES: GroupReaderOptions::finish_by_hand.
+    void finish(const Segment& segment, std::int64_t offset);
+    void interrupt();
+    ReaderStats stats();
 
 private:
     void notify() MR_REQUIRES(mutex_);
     void purge() MR_REQUIRES(mutex_);
     void advance(const std::shared_ptr<Lane>& lane, std::int64_t offset) MR_REQUIRES(mutex_);
+    void pass_gap(const std::shared_ptr<Lane>& lane, std::int64_t offset) MR_REQUIRES(mutex_);
+    // What poll() returns while returned events must be finished first.
+    std::optional<Result<GroupReader::Next>> await_finish() const;
     Offsets finished() const MR_REQUIRES(mutex_);
     std::optional<Result<GroupReader::Next>> take_item() MR_REQUIRES(mutex_);
     std::optional<Result<GroupReader::Next>> take_failure(const Error& error) MR_REQUIRES(mutex_);
     std::optional<Result<GroupReader::Next>> take_event() MR_REQUIRES(mutex_);
 
     const Executor executor_;
+    const bool announces_;
+    const bool by_hand_;
     const std::function<void()> progressed_;
     std::set<StreamName> streams_;  // only grows
     Mutex mutex_;
     Condition condition_;
     bool changed_ MR_GUARDED_BY(mutex_) = false;
+    bool is_interrupted_ MR_GUARDED_BY(mutex_) = false;
+    Ready ready_ MR_GUARDED_BY(mutex_);
+    bool may_have_moves_ MR_GUARDED_BY(mutex_) = false;
+    std::vector<std::shared_ptr<Lane>> lost_lanes_ MR_GUARDED_BY(mutex_);  // dropped, although announced
     std::map<Segment, std::shared_ptr<Lane>> lanes_ MR_GUARDED_BY(mutex_);
     std::deque<std::pair<std::shared_ptr<Lane>, Item>> items_ MR_GUARDED_BY(mutex_);
     std::vector<std::shared_ptr<Lane>> unsettled_ MR_GUARDED_BY(mutex_);

@@ -49,7 +49,7 @@ Member::Member(ClientCore& client, GroupName group, const GroupReaderOptions& op
       lease_{options.name, options.takeover_timeout, client.runtime.random.next()},
       store_interval_{options.store_interval},
       replica_{client, std::move(group)},
-      inbox_{client.runtime.executor,
+      inbox_{client.runtime.executor, options,
              [self = self_] {
                  if (*self != nullptr) (*self)->wake();
              }},

@@ -3,8 +3,8 @@
 // The executor's side of a group reader. One loop follows the group's log, compares the state with the application's
 // progress, and appends the difference. It derives every record from the current state, so a lost race and a lost reply
 // need no special handling.
-// Thread rule: executor-confined, except inbox() and name(). Lifetime: leave() or stop() must have completed before
-// destruction.
+// Thread rule: executor-confined, except inbox(), retries() and name(). Lifetime: leave() or stop() must have completed
+// before destruction.
 #pragma once
 
 #include "client/group/balance.h"
@@ -23,6 +23,7 @@ public:
     Member(ClientCore& client, GroupName group, const GroupReaderOptions& options, bool with_bookmark);
 
     Inbox& inbox() { return inbox_; }
+    std::uint64_t retries() const { return feed_.retries(); }
     const std::string& name() const { return lease_.reader; }
 
     // commit() and leave() store the position of the finished events, and wait up to the client's connect timeout.

@@ -50,6 +50,7 @@ set(public_headers
   client/include/millrace/batch.h
   client/include/millrace/bookmark.h
   client/include/millrace/byte_stream.h
+  client/include/millrace/callbacks.h
   client/include/millrace/client.h
   client/include/millrace/event_reader.h
   client/include/millrace/event_record.h

@@ -29,6 +29,9 @@ public:
     Result<EventReader::Next> take_event();
     void add(std::deque<Handed> items);
 
+    // Whether poll() needs more input.
+    bool is_idle() const { return !run_ && items_.empty() && !ended_ && !failed_; }
+
     const Position& position() const { return position_; }
 
 private:

@@ -6,13 +6,14 @@
 #include <algorithm>
 #include <utility>
 
+#include "client/group/frontier.h"
 #include "client/reader/consumer.h"
 
 namespace millrace::client {
 
 namespace {
 
-class EventReaderFace final : public EventReader {
+class EventReaderFace final : public EventReader, public KeptAfterFork<EventReaderFace> {
 public:
     EventReaderFace(ClientCore& client, std::shared_ptr<ReaderCore> core)
         : client_{client},
@@ -20,6 +21,7 @@ public:
           consumer_{core_->handover(), core_->start_position(), [this] { resume(); }} {}
 
     ~EventReaderFace() override {
+        core_->handover().when_ready({}, false);
         if (client_.home.is_here()) {
             // A callback cannot block, so stop in the background.
             client_.gate.spawn(client_.runtime.executor, [core = core_]() -> Task<void> { co_await core->stop(); });
@@ -32,6 +34,7 @@ public:
     }
 
     Result<Next> next(std::chrono::milliseconds timeout) override {
+        if (ForkWatch::is_child()) return forked_error();
         // Cap the timeout so that the sum below cannot overflow.
         constexpr std::chrono::milliseconds kLongest = std::chrono::hours{24 * 365};
         Clock& clock = client_.runtime.clock;
@@ -44,7 +47,7 @@ public:
             }
             const MonotonicTime now = clock.now();
             if (!end) end = now + std::clamp(timeout, std::chrono::milliseconds{0}, kLongest);
-            if (now >= *end) return Next{};
+            if (now >= *end || core_->handover().take_interrupt()) return Next{};
             if (client_.home.is_here()) {
                 return Error{ErrorCode::kFailedPrecondition, "next() called from a callback would wait for itself"};
             }
@@ -57,6 +60,23 @@ public:
     Position position() const override {
         const MutexLock lock{mutex_};
         return consumer_.position();
+    }
+
+    void when_ready(Ready ready) override {
+        if (ForkWatch::is_child()) return fire(ready);
+        const MutexLock lock{mutex_};
+        core_->handover().when_ready(posted(client_.home, std::move(ready)), !consumer_.is_idle());
+    }
+    void interrupt() override {
+        if (!ForkWatch::is_child()) core_->handover().interrupt();
+    }
+    ReaderStats stats() const override { return ForkWatch::is_child() ? ReaderStats{} : core_->stats(); }
+
+    Result<std::int64_t> lag() override {
+        return block_on<std::int64_t>(client_.home, [this, from = position()]() -> Task<Result<std::int64_t>> {
+            MR_CO_TRY(group::Frontier frontier, co_await group::find_frontier(client_, from.stream, from.offsets, {}));
+            co_return co_await group::bytes_after(client_, from.stream, std::move(frontier), {});
+        });
     }
 
 private:

@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "client/bridge/mutex.h"
+#include "client/bridge/ready.h"
 #include "common/base/bytes.h"
 #include "common/base/error.h"
 #include "common/model/segment_name.h"
@@ -60,12 +61,21 @@ public:
     bool consumed(ReadAhead& read_ahead, std::size_t bytes);
     // Takes all queued items, waiting up to `wait` for the first. Empty on timeout.
     std::deque<Handed> take(std::chrono::nanoseconds wait);
+    // Ends the present or the next wait of take(). take_interrupt() returns true once afterwards.
+    void interrupt();
+    bool take_interrupt();
+    // Calls `ready`, under the lock, when an item is queued; or at once if `is_ready`.
+    void when_ready(Ready ready, bool is_ready);
+    std::size_t buffered_bytes();
 
 private:
     const std::function<void()> arrived_;
     Mutex mutex_;
     Condition filled_;
     bool waiting_ MR_GUARDED_BY(mutex_) = false;
+    bool is_interrupted_ MR_GUARDED_BY(mutex_) = false;
+    Ready ready_ MR_GUARDED_BY(mutex_);
+    std::size_t bytes_ MR_GUARDED_BY(mutex_) = 0;
     std::deque<Handed> items_ MR_GUARDED_BY(mutex_);
 };
 

@@ -90,7 +90,11 @@ Task<Result<void>> ReaderCore::begin() {
 }
 
 void ReaderCore::begin_fetching(SegmentId segment, std::int64_t offset) {
-    gate_.spawn(client_.runtime.executor, [this, segment, offset] { return fetch(segment, offset); });
+    ++segments_;
+    gate_.spawn(client_.runtime.executor, [this, segment, offset]() -> Task<void> {
+        co_await fetch(segment, offset);
+        --segments_;
+    });
 }
 
 std::size_t ReaderCore::read_ahead_bytes() const { return read_ahead_share(options_.memory_bytes, graph_->active()); }

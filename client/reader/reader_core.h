@@ -2,7 +2,7 @@
 //
 // The executor's side of an event reader. It runs one fetcher for each segment being read, which asks for the next
 // bytes as soon as there is room for them.
-// Thread rule: executor-confined, except handover() and start_position().
+// Thread rule: executor-confined, except handover(), stats() and start_position().
 // Lifetime: stop() must have completed before destruction.
 #pragma once
 
@@ -31,6 +31,7 @@ public:
     ~ReaderCore();
 
     Handover& handover() { return handover_; }
+    ReaderStats stats() { return {segments_, handover_.buffered_bytes(), context_.retries()}; }
     const Position& start_position() const { return start_; }
 
     // Wakes the fetchers that are waiting for buffer space.
@@ -59,7 +60,8 @@ private:
     Handover handover_;
     FetchContext context_;
     std::optional<SegmentGraph> graph_;
-    std::map<SegmentId, bool> wanted_;  // caches the results of is_wanted()
+    std::map<SegmentId, bool> wanted_;         // caches the results of is_wanted()
+    std::atomic<std::uint64_t> segments_ = 0;  // that have a fetcher
     Signal room_;
     Signal arrived_;
     Gate gate_;

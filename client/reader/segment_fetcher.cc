@@ -55,6 +55,7 @@ Task<Result<std::vector<Successor>>> FetchContext::successors(StreamName stream,
 
 Task<Result<void>> FetchContext::back_off(Retry& retry, Error error, std::string doing) {
     MR_CO_TRY(const auto wait, retry.failed(std::move(error), doing));
+    ++retries_;
     co_return co_await pause(wait);
 }
 

@@ -4,6 +4,7 @@
 // Thread rule: executor-confined, one call at a time for each fetcher.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -33,6 +34,8 @@ public:
     Task<Result<std::vector<Successor>>> successors(StreamName stream, SegmentId segment);
     // Pauses before the next attempt, or returns the final error.
     Task<Result<void>> back_off(Retry& retry, Error error, std::string doing);
+    // Any thread.
+    std::uint64_t retries() const { return retries_; }
     bool stopping() const { return stopping_; }
     // Ends all calls with kClosed.
     Task<void> stop();
@@ -46,6 +49,7 @@ private:
     SegmentPool pool_;  // not shared, because closing the connection is the only way to cancel a waiting read
     bool connected_before_;
     bool stopping_ = false;
+    std::atomic<std::uint64_t> retries_ = 0;
     Signal stop_;
 };
 

@@ -6,6 +6,8 @@
 
 #include <utility>
 
+#include "client/bridge/contact_log.h"
+
 namespace millrace::client {
 
 namespace {
@@ -26,8 +28,13 @@ constexpr std::size_t kCopiedFramesBytesMax = 2 * 1024;
 
 Task<Result<std::unique_ptr<SegmentLink>>> SegmentLink::open(Runtime runtime, Endpoint endpoint, Deadline deadline,
                                                              transport::ConnectionResources* resources) {
-    MR_CO_TRY(auto stream, co_await runtime.network.connect(std::move(endpoint), deadline));
-    auto link = std::make_unique<SegmentLink>(runtime, std::move(stream), resources);
+    auto stream = co_await runtime.network.connect(endpoint, deadline);
+    if (!stream) {
+        log_lost(endpoint.to_string(), stream.error());
+        co_return std::move(stream).error();
+    }
+    auto link = std::make_unique<SegmentLink>(runtime, std::move(*stream), resources);
+    link->address_ = endpoint.to_string();
     link->send(wire::Hello{});
     co_return link;
 }
@@ -87,7 +94,9 @@ void SegmentLink::abandon() {
 Task<Result<std::vector<wire::Message>>> SegmentLink::receive() {
     std::vector<wire::Message> messages;
     while (messages.empty()) {
-        MR_CO_TRY(auto frames, co_await connection_.receive());
+        auto received = co_await connection_.receive();
+        if (!received) log_lost(address_, received.error());
+        MR_CO_TRY(auto frames, std::move(received));
         messages.reserve(frames.size());
         for (const wire::Frame& frame : frames) {
             auto message = wire::decode(frame);
@@ -100,6 +109,7 @@ Task<Result<std::vector<wire::Message>>> SegmentLink::receive() {
                 co_return garbled;
             }
             if (const auto* hello = std::get_if<wire::Hello>(&*message)) {
+                log_reached(address_);
                 const wire::Hello ours;
                 if (hello->low_version > ours.high_version || hello->high_version < ours.low_version) {
                     co_return Error{ErrorCode::kUnsupported,

@@ -67,6 +67,7 @@ private:
     void cancel_timers();
 
     transport::Connection connection_;
+    std::string address_;  // as the controller names the store
     std::optional<Clock::TimerId> timer_;
     std::optional<Clock::TimerId> silence_timer_;
     std::function<bool()> waits_;

@@ -11,7 +11,7 @@ namespace millrace::client {
 namespace {
 
 // The log's counters change only while a call of this class blocks, so the caller's thread may read them.
-class BlockingSynchronizer final : public StateSynchronizer {
+class BlockingSynchronizer final : public StateSynchronizer, public KeptAfterFork<BlockingSynchronizer> {
 public:
     BlockingSynchronizer(ClientCore& client, const StreamName& stream, SharedState& state)
         : client_{client}, log_{std::make_shared<StateLog>(client, stream)}, state_{state} {}

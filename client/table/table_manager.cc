@@ -45,7 +45,7 @@ private:
     bool closed_ MR_GUARDED_BY(mutex_) = false;
 };
 
-class OpenTable final : public Table {
+class OpenTable final : public Table, public KeptAfterFork<OpenTable> {
 public:
     explicit OpenTable(std::shared_ptr<TableCore> core) : core_{std::move(core)} {}
     ~OpenTable() override {
@@ -86,6 +86,7 @@ public:
         start(&TableCore::remove, layout().batch(batch), std::move(done));
     }
     Result<void> wait() override {
+        MR_TRY_VOID(check_not_forked());
         if (core_->home().is_here())
             return Error{ErrorCode::kFailedPrecondition, "a callback must not call Table::wait()"};
         in_flight_->wait();
@@ -106,6 +107,7 @@ private:
 
     template <class T>
     void start(Operation<T> operation, Result<Batch> batch, Done<T> done) {
+        if (ForkWatch::is_child()) return done ? done(forked_error()) : void();
         const std::size_t bytes = batch ? batch->bytes : 0;
         if (!in_flight_->enter(bytes, !core_->home().is_here()))
             batch = Error{ErrorCode::kClosed, "the table is closed"};

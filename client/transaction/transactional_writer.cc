@@ -21,7 +21,7 @@ private:
     const std::shared_ptr<TransactionCore> transaction_;
 };
 
-class TransactionFace final : public Transaction {
+class TransactionFace final : public Transaction, public KeptAfterFork<TransactionFace> {
 public:
     TransactionFace(ClientCore& client, std::shared_ptr<TransactionCore> core)
         : client_{client}, core_{std::move(core)} {}
@@ -44,6 +44,14 @@ public:
     Result<TransactionStatus> status() override {
         return block_on<TransactionStatus>(client_.home, [&] { return core_->status(); });
     }
+    void commit_async(Completion<void> done) override {
+        drain_->is_loss_known = true;
+        start_at_home<void>(client_, [core = core_] { return core->commit(); }, std::move(done));
+    }
+    void abort_async(Completion<void> done) override {
+        drain_->is_loss_known = true;
+        start_at_home<void>(client_, [core = core_] { return core->abort(); }, std::move(done));
+    }
 
 private:
     Result<void> commit_at(std::optional<std::int64_t> time) override {
@@ -58,13 +66,21 @@ private:
     const std::unique_ptr<EventWriter> events_ = wrap_writer(client_, drain_);
 };
 
-class TransactionalWriterFace final : public TransactionalWriter {
+class TransactionalWriterFace final : public TransactionalWriter, public KeptAfterFork<TransactionalWriterFace> {
 public:
     TransactionalWriterFace(ClientCore& client, std::shared_ptr<TransactionalWriterCore> core)
         : client_{client}, core_{std::move(core)} {}
 
     Result<std::unique_ptr<Transaction>> begin() override {
         return open([&] { return core_->begin(); });
+    }
+    void begin_async(Completion<std::unique_ptr<Transaction>> done) override {
+        using Begun = std::unique_ptr<Transaction>;
+        const auto start = [&client = client_, core = core_]() -> Task<Result<Begun>> {
+            MR_CO_TRY(auto transaction, co_await core->begin());
+            co_return Begun{std::make_unique<TransactionFace>(client, std::move(transaction))};
+        };
+        start_at_home<Begun>(client_, start, std::move(done));
     }
     Result<std::unique_ptr<Transaction>> resume(TransactionId id) override {
         return open([&] { return core_->resume(id); });

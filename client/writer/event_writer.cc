@@ -17,7 +17,7 @@ namespace {
 
 void refuse_writes(WriterCore& core) { core.staging().refuse(Error{ErrorCode::kClosed, "the writer is closed"}); }
 
-class EventWriterFace final : public EventWriter {
+class EventWriterFace final : public EventWriter, public KeptAfterFork<EventWriterFace> {
 public:
     EventWriterFace(ClientCore& client, std::shared_ptr<EventDrain> drain) : client_{client}, drain_{std::move(drain)} {
         client_.drains.add(drain_);
@@ -53,6 +53,16 @@ public:
         return ok();
     }
 
+    Result<bool> try_write_record(const EventRecord& record, Acknowledged acknowledged) override {
+        client_.drains.note_write(*drain_);
+        return core_->write_record(record, std::move(acknowledged), false);
+    }
+
+    void when_ready(Ready ready) override {
+        if (ForkWatch::is_child()) return fire(ready);
+        core_->staging().when_ready(posted(client_.home, std::move(ready)));
+    }
+
     Result<void> write_and_wait(std::string_view routing_key, std::string_view payload) override {
         MR_TRY_VOID(not_at_home("write_and_wait"));
         struct Meeting {
@@ -70,11 +80,14 @@ public:
             meeting->arrived.notify_all();
         }));
         const MutexLock lock{meeting->mutex};
-        while (!meeting->outcome) meeting->arrived.wait(meeting->mutex);
+        const auto timeout = core_->staging().wait_timeout();
+        const auto has_outcome = [&]() MR_REQUIRES(meeting->mutex) { return meeting->outcome.has_value(); };
+        if (!meeting->arrived.wait(meeting->mutex, timeout, has_outcome)) return unacknowledged_after(timeout.value());
         return reported(*meeting->outcome);
     }
 
     void flush(std::function<void(const Result<void>&)> flushed) override {
+        if (ForkWatch::is_child()) return flushed(forked_error());
         // Begin the flush here, so that it excludes later writes even if the coroutine starts late.
         const std::uint64_t flush = core_->staging().begin_flush();
         spawn(client_.runtime.executor,
@@ -87,25 +100,13 @@ public:
               });
     }
 
-    Result<void> flush() override {
-        MR_TRY_VOID(not_at_home("flush"));
-        Staging& staging = core_->staging();
-        return reported(staging.wait_flushed(staging.begin_flush()));
-    }
-
-    Result<void> close() override {
-        MR_TRY_VOID(not_at_home("close"));
-        // Refuse new writes first, so that every accepted event is either flushed or reported as lost.
-        refuse_writes(*core_);
-        const Result<void> flushed = flush();
-        (void)block_on<bool>(client_.home, [this]() -> Task<Result<bool>> {
-            co_await core_->stop();
-            co_return true;
-        });
-        return flushed;
-    }
+    Result<void> flush() override { return wait_flushed("flush", std::nullopt); }
+    Result<void> flush_within(std::chrono::milliseconds timeout) override { return wait_flushed("flush", timeout); }
+    Result<void> close() override { return flush_and_stop(std::nullopt); }
+    Result<void> close_within(std::chrono::milliseconds timeout) override { return flush_and_stop(timeout); }
 
     void abandon() override {
+        if (ForkWatch::is_child()) return;
         drain_->is_loss_known = true;
         refuse_writes(*core_);
         // A callback runs in the middle of the writer's own work.
@@ -116,7 +117,7 @@ public:
         });
     }
 
-    Stats stats() const override { return core_->stats(); }
+    Stats stats() const override { return ForkWatch::is_child() ? Stats{} : core_->stats(); }
 
     Result<void> note_time(std::int64_t time) override {
         MR_TRY_VOID(not_at_home("note_time"));
@@ -124,7 +125,33 @@ public:
     }
 
 private:
+    Result<void> wait_flushed(std::string_view call, std::optional<std::chrono::milliseconds> timeout) {
+        MR_TRY_VOID(not_at_home(call));
+        Staging& staging = core_->staging();
+        Result<void> flushed = staging.wait_flushed(staging.begin_flush(), timeout);
+        // After a timeout the writer goes on, and may still lose events of which the program has not heard.
+        return staging.failure() ? reported(std::move(flushed)) : flushed;
+    }
+
+    Result<void> flush_and_stop(std::optional<std::chrono::milliseconds> timeout) {
+        MR_TRY_VOID(not_at_home("close"));
+        // Refuse new writes first, so that every accepted event is either flushed or reported as lost.
+        refuse_writes(*core_);
+        const Result<void> flushed = wait_flushed("close", timeout);
+        // Stopping calls the controller, which may be away too. The destructor does that in the background.
+        if (timeout || (!flushed && flushed.error().is(ErrorCode::kTimedOut))) {
+            abandon();
+            return flushed;
+        }
+        (void)block_on<bool>(client_.home, [this]() -> Task<Result<bool>> {
+            co_await core_->stop();
+            co_return true;
+        });
+        return flushed;
+    }
+
     Result<void> not_at_home(std::string_view call) const {
+        MR_TRY_VOID(check_not_forked());
         if (!client_.home.is_here()) return ok();
         return Error{ErrorCode::kFailedPrecondition,
                      std::string{call} + "() called from a callback would wait for itself"};

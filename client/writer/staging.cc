@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "client/segment/retry.h"
 #include "client/writer/record_frames.h"
 #include "common/wire/records.h"
 
@@ -31,8 +32,16 @@ constexpr std::size_t kSpareBytesMax = 512 * 1024;
 
 }  // namespace
 
-Staging::Staging(std::size_t memory_bytes, std::uint64_t seed, const std::vector<SegmentRange>& segments)
-    : memory_bytes_{memory_bytes}, random_{seed} {
+Error unacknowledged_after(std::chrono::milliseconds timeout) {
+    return {ErrorCode::kTimedOut, "the server has not acknowledged the events within " + spell_duration(timeout),
+            Fate::kUnknown};
+}
+
+Staging::Staging(std::size_t memory_bytes, std::uint64_t seed, const std::vector<SegmentRange>& segments,
+                 std::chrono::milliseconds wait_timeout)
+    : memory_bytes_{memory_bytes},
+      wait_timeout_{wait_timeout.count() > 0 ? std::optional{wait_timeout} : std::nullopt},
+      random_{seed} {
     const MutexLock lock{mutex_};
     table_.reserve(segments.size());
     for (const SegmentRange& segment : segments) table_.push_back(Entry{segment.range.high, segment.id, nullptr});
@@ -127,10 +136,16 @@ Result<Staging::Written> Staging::write(std::optional<double> position, std::str
                                         Block::Acknowledged acknowledged, WhenFull when_full, ByteView record_head,
                                         std::optional<std::string_view> key) {
     const MutexLock lock{mutex_};
-    while (!failure_ && !refusal_ && when_full == WhenFull::kWait && outstanding_bytes_ >= memory_bytes_) {
+    if (when_full == WhenFull::kWait && is_full()) {
         ++waiting_for_space_;
-        space_.wait(mutex_);
+        const bool has_room = space_.wait(mutex_, wait_timeout_, [this]() MR_REQUIRES(mutex_) { return !is_full(); });
         --waiting_for_space_;
+        if (!has_room) {
+            return Error{ErrorCode::kTimedOut,
+                         "the writer has not taken the event, because earlier ones have filled "
+                         "its memory for WriterOptions::wait_timeout"}
+                .not_applied();
+        }
     }
     if (failure_) return *failure_;
     if (refusal_) return *refusal_;
@@ -171,15 +186,21 @@ bool Staging::flushed(std::uint64_t flush) {
     return flushed_locked(flush);
 }
 
-Result<void> Staging::wait_flushed(std::uint64_t flush) {
+Result<void> Staging::wait_flushed(std::uint64_t flush, std::optional<std::chrono::milliseconds> timeout) {
+    if (!timeout) timeout = wait_timeout_;
     const MutexLock lock{mutex_};
-    while (!flushed_locked(flush)) {
-        ++waiting_for_flush_;
-        settled_.wait(mutex_);
-        --waiting_for_flush_;
-    }
+    ++waiting_for_flush_;
+    const bool is_flushed = settled_.wait(mutex_, timeout, [&]() MR_REQUIRES(mutex_) { return flushed_locked(flush); });
+    --waiting_for_flush_;
+    if (!is_flushed) return unacknowledged_after(timeout.value());
     if (failure_) return *failure_;
     return ok();
+}
+
+void Staging::when_ready(Ready ready) {
+    const MutexLock lock{mutex_};
+    fire(ready_, std::move(ready));
+    if (!is_full()) fire(ready_);
 }
 
 std::optional<Error> Staging::failure() {
@@ -189,7 +210,7 @@ std::optional<Error> Staging::failure() {
 
 Staging::Totals Staging::totals() {
     const MutexLock lock{mutex_};
-    return {acknowledged_events_, outstanding_bytes_, failed_events_};
+    return {acknowledged_events_, outstanding_bytes_, failed_events_, table_.size()};
 }
 
 std::vector<SegmentId> Staging::take_woken() {
@@ -257,6 +278,7 @@ Staging::Waiters Staging::settle_locking(Blocks& blocks, bool acknowledged) {
             spare_.push_back(std::move(block));
         }
     }
+    if (ready_ && !is_full()) fire(ready_);
     return {waiting_for_space_ > 0 && outstanding_bytes_ < memory_bytes_, waiting_for_flush_ > 0 && ends_generation};
 }
 
@@ -321,12 +343,14 @@ std::vector<SegmentRange> Staging::replace(SegmentId sealed, Blocks unacknowledg
 void Staging::refuse(Error error) {
     const MutexLock lock{mutex_};
     if (!refusal_) refusal_.emplace(std::move(error));
+    fire(ready_);
     space_.notify_all();
 }
 
 void Staging::fail(Error error) {
     const MutexLock lock{mutex_};
     if (!failure_) failure_.emplace(std::move(error));
+    fire(ready_);
     space_.notify_all();
     settled_.notify_all();
 }

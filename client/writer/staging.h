@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "client/bridge/mutex.h"
+#include "client/bridge/ready.h"
 #include "client/control/controller_client.h"
 #include "client/writer/block.h"
 #include "common/base/result.h"
@@ -27,9 +28,12 @@ using BlockPtr = std::shared_ptr<Block>;
 // Not a deque, which takes 600 bytes even when it is empty. These lists are short, and each segment has two.
 using Blocks = std::vector<BlockPtr>;
 
+Error unacknowledged_after(std::chrono::milliseconds timeout);
+
 class Staging {
 public:
-    Staging(std::size_t memory_bytes, std::uint64_t seed, const std::vector<SegmentRange>& segments);
+    Staging(std::size_t memory_bytes, std::uint64_t seed, const std::vector<SegmentRange>& segments,
+            std::chrono::milliseconds wait_timeout = {});
 
     // ---- The application's side ----
 
@@ -52,8 +56,11 @@ public:
     // Starts a flush and returns its number for flushed() and wait_flushed().
     std::uint64_t begin_flush();
     // Waits until all events staged before begin_flush() are settled. Returns the error given to fail(), if any;
-    // refuse() does not fail a flush.
-    Result<void> wait_flushed(std::uint64_t flush);
+    // refuse() does not fail a flush. Without a timeout, that of the constructor applies.
+    Result<void> wait_flushed(std::uint64_t flush, std::optional<std::chrono::milliseconds> timeout = {});
+    // Calls `ready`, under the lock, when write() would not wait.
+    void when_ready(Ready ready);
+    std::optional<std::chrono::milliseconds> wait_timeout() const { return wait_timeout_; }
     bool flushed(std::uint64_t flush);
     std::optional<Error> failure();
 
@@ -61,6 +68,7 @@ public:
         std::uint64_t acknowledged_events = 0;
         std::uint64_t outstanding_bytes = 0;
         std::uint64_t failed_events = 0;
+        std::uint64_t segments = 0;
     };
     Totals totals();
 
@@ -136,11 +144,15 @@ private:
     Block& room_for(Slot& slot, std::size_t framed, std::uint64_t generation) MR_REQUIRES(mutex_);
     bool flushed_locked(std::uint64_t flush) MR_REQUIRES(mutex_);
 
+    bool is_full() const MR_REQUIRES(mutex_) { return outstanding_bytes_ >= memory_bytes_ && !failure_ && !refusal_; }
+
     const std::size_t memory_bytes_;
+    const std::optional<std::chrono::milliseconds> wait_timeout_;
 
     Mutex mutex_;
     Condition space_;
     Condition settled_;
+    Ready ready_ MR_GUARDED_BY(mutex_);
     std::size_t waiting_for_space_ MR_GUARDED_BY(mutex_) = 0;
     std::size_t waiting_for_flush_ MR_GUARDED_BY(mutex_) = 0;
     // The routing table, sorted by the upper bound of each key range. A key belongs to the first entry whose bound is

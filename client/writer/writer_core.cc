@@ -66,7 +66,7 @@ WriterCore::WriterCore(ClientCore& client, StreamName stream, WriterOptions opti
                        const std::vector<SegmentRange>& segments)
     : client_{client},
       stream_{std::move(stream)},
-      staging_{options.memory_bytes, client.runtime.random.next(), segments},
+      staging_{options.memory_bytes, client.runtime.random.next(), segments, options.wait_timeout},
       note_time_every_{options.note_time_every} {
     for (const SegmentRange& segment : segments) ranges_.emplace(segment.id, segment);
     if (note_time_every_.count() > 0) gate_.spawn(client_.runtime.executor, [this] { return note_wall_clock(); });
@@ -105,6 +105,7 @@ Result<bool> WriterCore::try_write(double position, std::string_view payload, Ev
 Result<bool> WriterCore::stage(std::optional<double> position, std::string_view payload,
                                EventWriter::Acknowledged acknowledged, Staging::WhenFull when_full,
                                ByteView record_head, std::optional<std::string_view> key) {
+    if (ForkWatch::is_child()) return forked_error();
     if (payload.size() > kMaxEventBytes) {
         return Error{ErrorCode::kTooLarge, "an event of " + std::to_string(payload.size()) + " bytes; the largest is " +
                                                std::to_string(kMaxEventBytes) + " (1 GiB)"};
@@ -127,7 +128,8 @@ Result<bool> WriterCore::stage(std::optional<double> position, std::string_view 
 
 EventWriter::Stats WriterCore::stats() {
     const Staging::Totals totals = staging_.totals();
-    return {totals.acknowledged_events, totals.outstanding_bytes, reconnects_.load(std::memory_order_relaxed)};
+    return {totals.acknowledged_events, totals.outstanding_bytes, reconnects_.load(std::memory_order_relaxed),
+            totals.failed_events, totals.segments};
 }
 
 SegmentWriter& WriterCore::segment_writer(const SegmentRange& segment) {

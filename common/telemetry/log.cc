@@ -18,6 +18,7 @@
 #include "common/telemetry/log_queue.h"
 #include "common/telemetry/log_writer.h"
 #include "common/telemetry/metrics.h"
+#include "common/telemetry/thread_log.h"
 
 namespace millrace::log_line {
 
@@ -119,10 +120,16 @@ Logger Logger::with(std::initializer_list<Field> more) const {
     return both;
 }
 
+Observer& thread_observer() {
+    thread_local Observer observer;
+    return observer;
+}
+
 void write(Site& site, const Logger* logger, std::initializer_list<Field> fields) {
     std::string line = format(site.level, site.event, fields, logger != nullptr ? logger->context() : std::string{});
     // A simulated test fails on errors that it did not expect.
     if (site.level == Level::kError && simulation_hook != nullptr) simulation_hook->error_line(line);
+    if (const Observer& own = thread_observer()) return own(site.level, line);
     Log& log = process_log();
     if (log.observed.load(std::memory_order_acquire)) notify_observer(log, site.level, line);
     log.lines[static_cast<std::size_t>(site.level)]->add();

@@ -1,13 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The library's entry point. A Client connects to a controller and provides stream managers, writers and readers. It
-// runs one thread of its own. Every public class is thread-safe unless it says otherwise, and every blocking call has a
-// time limit.
+// runs one thread of its own. Every public class is thread-safe unless it says otherwise. A call that waits has a time
+// limit or takes one. In a process that was forked while a client existed, every call fails with kFailedPrecondition.
 #pragma once
 
 #include <chrono>
+#include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "common/base/result.h"
@@ -26,6 +29,8 @@
 
 namespace millrace {
 
+enum class LogLevel : std::uint8_t { kDebug, kInfo, kWarn, kError };
+
 struct ClientOptions {
     // "HOST:PORT" of a controller, or a comma-separated list of up to 32 controllers of one cluster. The client
     // discovers the cluster's other controllers and fails over between all of them. "tls://" before the list turns TLS
@@ -39,6 +44,9 @@ struct ClientOptions {
     std::chrono::milliseconds retry_timeout{0};
     TlsOptions tls{};
     ClientCredentials credentials{};
+    // Receives the client's log in place of stderr, and also a line for each server that it loses or reaches again. It
+    // runs on the client's thread, so it must not block.
+    std::function<void(LogLevel, std::string_view line)> log{};
 };
 
 class Client {

@@ -15,6 +15,7 @@
 #include "common/base/bytes.h"
 #include "common/base/result.h"
 #include "common/model/segment_name.h"
+#include "millrace/callbacks.h"
 #include "millrace/event_record.h"
 
 namespace millrace {
@@ -68,6 +69,12 @@ struct Event {
     bool is_null = false;  // the record has no value, and `payload` is empty
 };
 
+struct ReaderStats {
+    std::uint64_t segments = 0;        // that it is reading
+    std::uint64_t buffered_bytes = 0;  // fetched, and not yet returned
+    std::uint64_t retries = 0;         // of failed reads
+};
+
 class EventReader {
 public:
     virtual ~EventReader() = default;
@@ -89,6 +96,19 @@ public:
 
     // The position after the last event that next() returned. A reader started there continues with the next event.
     virtual Position position() const = 0;
+
+    // Calls `ready` when next() with a timeout of 0 may return more than kTimedOut.
+    virtual void when_ready(Ready ready) {
+        if (ready) ready();
+    }
+    // Any thread. Makes the present wait of next(), or else the following one, end at once with kTimedOut.
+    virtual void interrupt() {}
+    // Any thread.
+    virtual ReaderStats stats() const { return {}; }
+    // Any thread. Asks the servers for the bytes between position() and the tail, including 8 for each event.
+    virtual Result<std::int64_t> lag() {
+        return Error{ErrorCode::kUnsupported, "this reader does not implement lag()"};
+    }
 };
 
 }  // namespace millrace

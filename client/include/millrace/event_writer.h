@@ -11,6 +11,7 @@
 #include <string_view>
 
 #include "common/base/result.h"
+#include "millrace/callbacks.h"
 #include "millrace/event_record.h"
 
 namespace millrace {
@@ -27,6 +28,8 @@ struct WriterOptions {
     // The writer notes this machine's wall clock, in milliseconds since 1970, at this interval (see note_time()), even
     // while it is idle. If the clock is set back, the noted time stops advancing. 100 ms .. 1 h, or 0 for never.
     std::chrono::milliseconds note_time_every{0};
+    // The longest wait of a write, a flush or close(), which then fails with kTimedOut. 0 means no limit.
+    std::chrono::milliseconds wait_timeout{0};
 };
 
 class EventWriter {
@@ -73,6 +76,8 @@ public:
         std::uint64_t acknowledged_events = 0;
         std::uint64_t outstanding_bytes = 0;
         std::uint64_t reconnects = 0;
+        std::uint64_t failed_events = 0;
+        std::uint64_t segments = 0;  // among which it divides the keys
     };
     virtual Stats stats() const = 0;
 
@@ -100,8 +105,24 @@ public:
     }
 
     // Rejects further writes, and fails the unacknowledged events without waiting for the server. They may be stored
-    // all the same. Their callbacks have run when this returns, unless a callback calls it.
+    // all the same. Their callbacks have run when this returns, unless a callback calls it. It also ends the waits of
+    // all other threads in this writer.
     virtual void abandon() {}
+
+    // Like flush() and close(), but they fail after `timeout` with kTimedOut and the fate kUnknown. The writer goes on
+    // after flush_within(), and close_within() abandons it.
+    virtual Result<void> flush_within([[maybe_unused]] std::chrono::milliseconds timeout) { return flush(); }
+    virtual Result<void> close_within([[maybe_unused]] std::chrono::milliseconds timeout) { return close(); }
+
+    // Like try_write(), for a whole record. It does not ask whether the stream has become a topic meanwhile.
+    virtual Result<bool> try_write_record([[maybe_unused]] const EventRecord& record,
+                                          [[maybe_unused]] Acknowledged acknowledged = {}) {
+        return Error{ErrorCode::kUnsupported, "this writer does not implement try_write_record()"};
+    }
+    // Calls `ready` when try_write() has room or would fail.
+    virtual void when_ready(Ready ready) {
+        if (ready) ready();
+    }
 };
 
 }  // namespace millrace

@@ -12,10 +12,12 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "common/base/bytes.h"
 #include "common/base/result.h"
+#include "common/model/key_range.h"
 #include "millrace/event_reader.h"
 
 namespace millrace {
@@ -95,6 +97,15 @@ struct GroupDescription {
     std::vector<std::string> pending_checkpoints;
 };
 
+// The keys of one segment. The events of a key are in one segment at a time, so a reader can keep its state by segment.
+struct SegmentKeys {
+    StreamName stream;
+    SegmentId segment;
+    KeyRange range{};  // from -1 to -1 if a Java client has left it out
+    // Only for on_revoked: the reader has lost the segment, and another may be reading it already.
+    bool is_lost = false;
+};
+
 struct GroupReaderOptions {
     // Unique in the group: 1 .. 250 letters, digits, '.' and '-'. By default the reader chooses a random name.
     std::string name{};
@@ -109,6 +120,15 @@ struct GroupReaderOptions {
     std::function<Result<void>()> flush{};
     // Size of the read-ahead buffer for all segments together. 1 MiB .. 1 GiB.
     std::size_t memory_bytes = 16 * 1024 * 1024;
+    // These two run like `flush`, and must not call the reader. on_assigned runs before the first event of a segment.
+    // on_revoked runs once for each on_assigned: when the segment's events are finished, and before it moves to another
+    // reader or gives way to its successors. After a loss it runs before `flush` and before next() returns kRejoined.
+    std::function<void(const SegmentKeys&)> on_assigned{};
+    std::function<void(const SegmentKeys&)> on_revoked{};
+    // Events count as finished only through GroupReader::finish(), so other threads may still be working on them. A
+    // segment moves, and a checkpoint completes, when its returned events are finished. Excludes `flush` and a
+    // bookmark.
+    bool finish_by_hand = false;
 };
 
 // A lower and an upper bound on the writers' time (see note_time()) at the group's position. A bound is empty until a
@@ -138,6 +158,7 @@ public:
         Event event{};
         const StreamName* stream = nullptr;  // set with kEvent; valid as long as the reader lives
         std::string checkpoint{};            // the checkpoint's name; set with kCheckpoint
+        std::int64_t end_offset = 0;         // where the event ends in its segment; set with kEvent
     };
     // Returns the next event, waiting up to `timeout` for one. The call declares all earlier events finished.
     // Errors:
@@ -161,6 +182,28 @@ public:
     virtual Result<void> commit_with(const std::vector<Transaction*>& /*transactions*/) {
         return Error{ErrorCode::kFailedPrecondition, "commit_with() needs a reader of join_with_bookmark()"};
     }
+
+    // Any thread; only with finish_by_hand. Declares this event and the earlier ones of its segment finished. The
+    // reader stores that within its store_interval, or at commit().
+    virtual void finish(const Next& /*event*/) {}
+
+    // These three are like those of EventReader.
+    virtual void when_ready(Ready ready) {
+        if (ready) ready();
+    }
+    virtual void interrupt() {}
+    virtual ReaderStats stats() const { return {}; }
+    // Any thread. Asks the servers for the bytes after the returned events, in the segments that this reader holds.
+    virtual Result<std::int64_t> lag() {
+        return Error{ErrorCode::kUnsupported, "this reader does not implement lag()"};
+    }
+
+    // The forms that do not wait. With a bookmark, next() fails with kFailedPrecondition until the commit has ended.
+    virtual void commit_async(Completion<void> done) { done(commit()); }
+    virtual void commit_with_async(const std::vector<Transaction*>& transactions, Completion<void> done) {
+        done(commit_with(transactions));
+    }
+    virtual void close_async(Completion<void> done) { done(close()); }
 };
 
 // Every call fails with kNotFound if its scope, group or stream does not exist.
@@ -209,6 +252,16 @@ public:
     virtual Result<std::unique_ptr<GroupReader>> join_with_bookmark(const GroupName& /*group*/,
                                                                     GroupReaderOptions /*options*/ = {}) {
         return Error{ErrorCode::kUnsupported, "this subclass of GroupManager does not implement join_with_bookmark()"};
+    }
+
+    // The forms that do not wait.
+    virtual void join_async(const GroupName& group, GroupReaderOptions options,
+                            Completion<std::unique_ptr<GroupReader>> done) {
+        done(join(group, std::move(options)));
+    }
+    virtual void join_with_bookmark_async(const GroupName& group, GroupReaderOptions options,
+                                          Completion<std::unique_ptr<GroupReader>> done) {
+        done(join_with_bookmark(group, std::move(options)));
     }
 };
 

@@ -78,6 +78,10 @@ public:
     virtual Result<void> abort() = 0;
     virtual Result<TransactionStatus> status() = 0;
 
+    // The forms that do not wait. Keep the transaction until they have ended.
+    virtual void commit_async(Completion<void> done) { done(commit()); }
+    virtual void abort_async(Completion<void> done) { done(abort()); }
+
 private:
     virtual Result<void> commit_at(std::optional<std::int64_t> time) = 0;
 };
@@ -95,6 +99,9 @@ public:
     virtual Result<std::unique_ptr<Transaction>> resume(TransactionId id) = 0;
     // Unlike resume(), does not renew the lease.
     virtual Result<TransactionStatus> status(TransactionId id) = 0;
+
+    // Like begin(), but does not wait.
+    virtual void begin_async(Completion<std::unique_ptr<Transaction>> done) { done(begin()); }
 };
 
 }  // namespace millrace

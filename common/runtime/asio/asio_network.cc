@@ -343,7 +343,15 @@ public:
             const MonotonicTime share_end =
                 deadline.is_never() ? deadline.when()
                                     : clock_.now() + deadline.left(clock_) / static_cast<int>(addresses->size() - i);
+            const tcp::endpoint peer{candidate, endpoint.port};
             tcp::socket socket{io_};
+            // A program that this process starts would inherit a socket that Asio has opened.
+            const int fd = ::socket(peer.protocol().family(), SOCK_STREAM | SOCK_CLOEXEC, 0);
+            if (fd < 0) {
+                why = candidate.to_string() + ": " + std::generic_category().message(errno);
+                continue;
+            }
+            socket.assign(peer.protocol(), fd);
             bool timed_out = false;
             Clock::TimerId timer{};
             // The captures refer to this frame. That is safe, because we cancel the timer on its executor first.
@@ -354,7 +362,7 @@ public:
                     socket.close(ignored);
                 });
             }
-            auto [error] = co_await socket.async_connect(tcp::endpoint{candidate, endpoint.port}, kAwaitTuple);
+            auto [error] = co_await socket.async_connect(peer, kAwaitTuple);
             if (!deadline.is_never()) clock_.cancel(timer);
             if (timed_out) {
                 why = candidate.to_string() + " gave no answer in time";
