@@ -35,6 +35,8 @@ inline constexpr Feature kTickets{6};
 inline constexpr Feature kOrderedGrowth{6};
 // The stores of a new topic refuse a stream writer that ignores its hash.
 inline constexpr Feature kEnforcedHash{6};
+// Queues store the backlogs of keys, their dead records, and records whose delivery was taken back.
+inline constexpr Feature kQueueAccounts{6};
 
 }  // namespace feature
 
