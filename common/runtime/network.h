@@ -52,6 +52,9 @@ public:
     // Declares that the owner closes the connection once the peer has read nothing for `limit`. Any lower-level timeout
     // then waits longer than that. Does nothing if the stream has no such timeout.
     virtual void allow_stall(std::chrono::nanoseconds /*limit*/) {}
+    // Whether the peer has closed or half-closed the stream, even if bytes are left to read. Always false if only a
+    // read can tell.
+    virtual bool has_peer_ended() const { return false; }
     // Releases the connection as a non-blocking file descriptor, for libraries that do their own I/O. The caller must
     // close it. Returns nothing if the connection has no descriptor, as in the simulation. REQUIRES: no call is
     // outstanding, and none follows.

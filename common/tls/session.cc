@@ -35,6 +35,7 @@ public:
     void end_writing() override { session_->end_writing(); }
     void close() override { session_->close(); }
     void allow_stall(std::chrono::nanoseconds limit) override { session_->inner().allow_stall(limit); }
+    bool has_peer_ended() const override { return session_->inner().has_peer_ended(); }
     std::string peer() const override { return session_->inner().peer(); }
 
     const std::string& name() const { return name_; }

@@ -14,5 +14,7 @@ inline constexpr std::string_view kKafkaQueuesMethod = "/millrace.Cluster/kafkaQ
 inline constexpr int kQueueRecordsMax = 1000;
 // A server that stops waits for its calls.
 inline constexpr std::chrono::milliseconds kQueueWaitMax{1000};
+// Of a record whose delivery does not count.
+inline constexpr std::chrono::minutes kQueuePauseMax{10};
 
 }  // namespace millrace::proto

@@ -5,6 +5,7 @@
 #include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <poll.h>
 #include <sys/socket.h>
 #include <sys/uio.h>
 #include <unistd.h>
@@ -172,6 +173,11 @@ public:
         return unsent.sent;
     }
 
+    bool has_peer_ended() const override {
+        pollfd ended{socket_.native_handle(), POLLRDHUP, 0};
+        return closed_ || ::poll(&ended, 1, 0) > 0;
+    }
+
     void end_writing() override {
         if (closed_) return;
         error_code broken_already;  // ignored: the peer is gone
@@ -226,7 +232,7 @@ private:
         return Error{ErrorCode::kUnavailable, "the connection with " + peer_ + " broke: " + why};
     }
 
-    tcp::socket socket_;
+    mutable tcp::socket socket_;  // native_handle() is not const
     std::string peer_;
     bool closed_ = false;
 };
