@@ -37,6 +37,10 @@ inline constexpr Feature kOrderedGrowth{6};
 inline constexpr Feature kEnforcedHash{6};
 // Queues store the backlogs of keys, their dead records, and records whose delivery was taken back.
 inline constexpr Feature kQueueAccounts{6};
+// A table keeps a receipt for each writer's last request, so that a repeated request takes effect once.
+inline constexpr Feature kTableReceipts{6};
+// A job marks its bookmark, and tags its transactions.
+inline constexpr Feature kJobMarks{6};
 
 }  // namespace feature
 

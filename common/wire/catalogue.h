@@ -86,7 +86,9 @@ enum class Sender : std::uint8_t {
     X(ConditionalBlockEnd, 89, kClient)     \
     X(MergeSegmentsBatch, 90, kClient)      \
     X(SegmentsBatchMerged, 91, kServer)     \
-    X(KeepAlive, 100, kBoth)
+    X(KeepAlive, 100, kBoth)                \
+    X(ChangeTable, 230, kClient)            \
+    X(TableChanged, 231, kServer)
 
 enum class FrameType : std::int32_t {
     kEvent = 0,  // only inside an AppendBlock, and in segments

@@ -69,6 +69,7 @@ constexpr Access access_of(wire::FrameType type) {
         case kDeleteTableSegment:
         case kUpdateTableEntries:
         case kRemoveTableKeys:
+        case kChangeTable:
             return kChanges;
 
         case kMergeSegments:

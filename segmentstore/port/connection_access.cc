@@ -151,8 +151,8 @@ void ConnectionAccess::welcome(MonotonicTime until) {
 bool ConnectionAccess::may_receive_large(const transport::FrameView& head) {
     using enum wire::FrameType;
     if (shared_.options.is_node && peer_is_node()) return true;
-    if (head.type == kUpdateTableEntries || head.type == kRemoveTableKeys || head.type == kReadTable ||
-        head.type == kReadTableKeys || head.type == kReadTableEntries) {
+    if (head.type == kUpdateTableEntries || head.type == kRemoveTableKeys || head.type == kChangeTable ||
+        head.type == kReadTable || head.type == kReadTableKeys || head.type == kReadTableEntries) {
         BigEndianReader in{head.payload};
         const wire::RequestId request = in.i64();
         const std::string segment{as_text(in.bytes(in.u16()))};

@@ -21,6 +21,7 @@ constexpr RequestKind kind_of(wire::FrameType type) {
         case kUpdateSegmentAttribute:
         case kUpdateTableEntries:
         case kRemoveTableKeys:
+        case kChangeTable:
         case kCreateTransientSegment:
         case kMergeSegments:
             return RequestKind::kAdds;

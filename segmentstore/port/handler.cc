@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/model/stored_attributes.h"
+#include "common/wire/table_ticket.h"
 #include "segmentstore/port/first_uses.h"
 
 namespace millrace::segmentstore {
@@ -16,7 +17,7 @@ namespace {
 std::vector<container::AttributeId> attributes_of(const wire::Message& message) {
     if (const auto* get = std::get_if<wire::GetSegmentAttribute>(&message);
         get && !RecordLookup::of(get->attribute_id) && !figure_of_attribute(get->attribute_id) &&
-        get->attribute_id != wire::ticket_attribute())
+        get->attribute_id != wire::ticket_attribute() && get->attribute_id != wire::table_ticket_attribute())
         return {{get->attribute_id.bytes}};
     if (const auto* update = std::get_if<wire::UpdateSegmentAttribute>(&message)) return {{update->attribute_id.bytes}};
     std::vector<container::AttributeId> ids;
@@ -181,6 +182,9 @@ void Handler::serve(M& message, const Request& request, const char* refusal) {
     if constexpr (std::is_same_v<M, wire::UpdateTableEntries> || std::is_same_v<M, wire::CreateTransientSegment>) {
         if (permit.is_full()) return replies_.refuse_full(asked, permit);
     }
+    if constexpr (std::is_same_v<M, wire::ChangeTable>) {
+        if (!message.removes && permit.is_full()) return replies_.refuse_full(asked, permit);
+    }
     if constexpr (std::is_constructible_v<tables::Request, M>)
         tables_.on(std::move(message), permit);
     else if constexpr (std::is_same_v<M, wire::ReadSegment>)
@@ -200,6 +204,7 @@ void Handler::serve(M& message, const Request& request, const char* refusal) {
 // The upload of a large event begins with this request, which can be a transaction's first use of the segment.
 void Handler::get_attribute(wire::GetSegmentAttribute message, const Permit& permit) {
     if (const auto lookup = RecordLookup::of(message.attribute_id)) return topics_.on(message, *lookup);
+    if (message.attribute_id == wire::table_ticket_attribute()) return tables_.send_ticket(message);
     const ContainerHandle& container = shared_.container_for(message.segment);
     if (shared_.deleted && !permit.is_users && message.attribute_id == wire::ticket_attribute())
         return replies_.send(wire::SegmentAttribute{message.request_id, shared_.deleted->ticket(container->epoch())});

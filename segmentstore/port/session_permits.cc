@@ -27,6 +27,7 @@ bool only_clients_send(wire::FrameType type, std::string_view segment) {
         case kGetTableSegmentInfo:
         case kUpdateTableEntries:
         case kRemoveTableKeys:
+        case kChangeTable:
         case kReadTable:
         case kReadTableKeys:
         case kReadTableEntries:

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "segmentstore/tables/receipts.h"
 #include "segmentstore/tables/tables.h"
 
 namespace millrace::segmentstore {
@@ -27,7 +28,7 @@ void TableRequests::on(tables::Request request, const Permit& permit) {
     if (replies_.refuse_name(segment, tables::id_of(request))) return;
     const ContainerHandle& container = shared_.container_for(segment);
     // This also counts replaced values, until the store next measures the table.
-    if (permit.tenant && std::holds_alternative<wire::UpdateTableEntries>(request))
+    if (permit.tenant && tables::puts_keys(request))
         permit.tenant->add_stored(tables::data_bytes(request), permit.is_state);
     tables::Tables* const its_tables = shared_.containers.tables_of(container->id());
     if (its_tables == nullptr) {
@@ -47,6 +48,13 @@ void TableRequests::on(tables::Request request, const Permit& permit) {
         };
         its_tables->enqueue(std::move(request), std::move(done));
     }
+}
+
+void TableRequests::send_ticket(const wire::GetSegmentAttribute& request) {
+    const ContainerHandle& container = shared_.container_for(request.segment);
+    const bool is_offered = container->may_use(feature::kTableReceipts);
+    replies_.send(wire::SegmentAttribute{request.request_id,
+                                         is_offered ? tables::ticket_of(*container) : container::kNoAttributeValue});
 }
 
 void TableRequests::send_answer(const ContainerHandle& container, const tables::Request& request, tables::Answer answer,

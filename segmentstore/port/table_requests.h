@@ -17,6 +17,7 @@ public:
         : shared_{shared}, replies_{replies}, gate_{gate} {}
 
     void on(tables::Request request, const Permit& permit);
+    void send_ticket(const wire::GetSegmentAttribute& request);
 
 private:
     void send_answer(const ContainerHandle& container, const tables::Request& request, tables::Answer answer,

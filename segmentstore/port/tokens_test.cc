@@ -112,7 +112,7 @@ TEST_P(TokensTest, EveryFrameIsRefusedWithEveryBadToken) {
         }
         EXPECT_EQ(operations(), before);
     }
-    EXPECT_EQ(tested, 25u);
+    EXPECT_EQ(tested, 26u);
 
     for (const FrameRow& row : kFrameRows) {
         const Access access = access_of(row.type);

@@ -5,12 +5,24 @@
 
 #include <algorithm>
 #include <numeric>
+#include <span>
 
 #include "common/base/transient.h"
+#include "common/runtime/mutant.h"
 
 namespace millrace::tables {
 
 using container::Status;
+using wire::TableVerdict;
+
+static bool is_well_formed(const wire::ChangeTable& message) {
+    const std::vector<std::int32_t>& sizes = message.update_sizes;
+    const auto has_value = [](const wire::TableEntry& entry) { return !entry.value.empty(); };
+    return sizes.size() <= wire::ChangeTable::kUpdatesMax &&
+           std::ranges::all_of(sizes, [](std::int32_t size) { return size > 0; }) &&
+           std::accumulate(sizes.begin(), sizes.end(), std::int64_t{0}) == std::ssize(message.entries) &&
+           !(message.removes && std::ranges::any_of(message.entries, has_value));
+}
 
 std::optional<Answer> Call::from_memory() {
     if (container_.stopped()) return Answer{};
@@ -25,6 +37,7 @@ std::optional<Answer> Call::from_memory() {
         return change(Change::Kind::kPut, message->table_segment_offset);
     if (const auto* message = std::get_if<wire::RemoveTableKeys>(&request_))
         return change(Change::Kind::kRemove, message->table_segment_offset);
+    if (const auto* message = std::get_if<wire::ChangeTable>(&request_)) return change_once(*message);
     return read_from_memory();
 }
 
@@ -91,33 +104,97 @@ std::optional<Answer> Call::change(Change::Kind kind, std::int64_t expected_leng
         mismatch.offset = expected_length;
         return answer(std::move(mismatch));
     }
-    Change change{kind, is_hashed(), id(), {}};
-    bool must_wait = state_->is_behind();
-    const Row* conflict = nullptr;
-    for_each_key(request_, [&](const wire::TableKey& key, std::string_view value) {
-        const Row* row = state_->hot().find(id(), as_text(key.key));
-        must_wait = must_wait || row == nullptr;
-        if (must_wait || conflict != nullptr) return;
-        if (key.version != wire::kNoTableKeyVersion && key.version != row->stamp.version) conflict = row;
-        // Java's exists() removes an absent key, which needs no write. The length of a hash table must advance, though.
-        if (kind == Change::Kind::kPut || row->stamp.exists() || is_hashed())
-            change.items.push_back({as_text(key.key), value, {}});
+    if (!may_change()) return std::nullopt;
+    TableVerdict verdict = TableVerdict::kApplied;
+    bool writes = false;
+    for_each_key(request_, [&](const wire::TableKey& key, std::string_view) {
+        if (verdict == TableVerdict::kApplied) verdict = check_version(key);
+        writes = writes || needs_write(kind, key);
     });
-    if (must_wait) return std::nullopt;
-    if (conflict == nullptr) return admit(change);
-    metrics_.conflicts.add();
-    return conflict->stamp.exists() ? answer(wire::TableKeyBadVersion{}) : answer(wire::TableKeyDoesNotExist{});
-}
+    if (verdict == TableVerdict::kBadVersion) return answer(wire::TableKeyBadVersion{});
+    if (verdict == TableVerdict::kNoSuchKey) return answer(wire::TableKeyDoesNotExist{});
+    if (const auto refused = container_.refusal(); refused && writes) return Answer{*refused};
 
-Answer Call::admit(Change& change) {
-    if (const auto refused = container_.refusal(); refused && !change.items.empty()) return {*refused};
     const std::int64_t first_version = state_->table(id()).length;
-    const container::Dependency depends_on = change.items.empty() ? fact() : state_->change(change);
-    if (change.kind == Change::Kind::kRemove) return answer(wire::TableKeysRemoved{}, depends_on);
+    Change change{kind, is_hashed(), id(), {}};
+    for_each_key(request_, [&](const wire::TableKey& key, std::string_view value) {
+        if (needs_write(kind, key)) state_->add_item(change, as_text(key.key), value);
+    });
+    const container::Dependency depends_on = writes ? container::Dependency{state_->record(change)} : fact();
+    if (kind == Change::Kind::kRemove) return answer(wire::TableKeysRemoved{}, depends_on);
     wire::TableEntriesUpdated updated;
     updated.versions.resize(change.items.size());
     std::iota(updated.versions.begin(), updated.versions.end(), first_version);
     return answer(std::move(updated), depends_on);
+}
+
+std::optional<Answer> Call::change_once(const wire::ChangeTable& message) {
+    if (!container_.may_use(feature::kTableReceipts)) return unsupported("changeTable");
+    if (!is_well_formed(message))
+        return illegal("a request has up to 256 updates whose sizes add up to its entries, and a removal has no value");
+    const Receipts& receipts = state_->receipts();
+    const Receipt* last = MR_MUTANT("tables.ignore_receipts") ? nullptr : receipts.find(id(), message.writer);
+    if (last != nullptr && last->sequence == message.sequence) return answer_with(last, fact());
+    if (last != nullptr ? last->sequence > message.sequence : !receipts.is_complete_from(message.ticket))
+        return answer_with(nullptr, fact());
+    if (segment_->admitted.sealed) return Answer{Status::kSealed, fact()};
+    if (!may_change()) return std::nullopt;
+    // A request that changes no key needs its receipt too, or a late copy could find its conditions true.
+    if (const auto refused = container_.refusal()) return Answer{*refused};
+
+    Change change{message.removes ? Change::Kind::kRemove : Change::Kind::kPut, is_hashed(), id(), {}};
+    std::string verdicts;
+    std::span rest{message.entries};
+    for (const std::int32_t size : message.update_sizes) {
+        const auto update = rest.first(static_cast<std::size_t>(size));
+        rest = rest.subspan(update.size());
+        TableVerdict verdict = TableVerdict::kApplied;
+        for (const wire::TableEntry& entry : update) {
+            if (verdict == TableVerdict::kApplied) verdict = check_version(entry.key);
+        }
+        verdicts.push_back(static_cast<char>(verdict));
+        for (const wire::TableEntry& entry : update) {
+            if (verdict == TableVerdict::kApplied && needs_write(change.kind, entry.key))
+                state_->add_item(change, as_text(entry.key.key), as_text(entry.value));
+        }
+    }
+    verdicts.resize(verdicts.find_last_not_of('\0') + 1);
+    change.receipt = Receipt{.writer = message.writer, .sequence = message.sequence, .verdicts = std::move(verdicts)};
+    const container::Lsn lsn = state_->record(change);
+    return answer_with(receipts.find(id(), message.writer), lsn);
+}
+
+bool Call::may_change() const {
+    bool may = !state_->is_behind();
+    for_each_key(request_, [&](const wire::TableKey& key, std::string_view) {
+        may = may && state_->hot().find(id(), as_text(key.key)) != nullptr;
+    });
+    return may;
+}
+
+TableVerdict Call::check_version(const wire::TableKey& key) const {
+    if (key.version == wire::kNoTableKeyVersion) return TableVerdict::kApplied;
+    const Stamp stamp = state_->hot().find(id(), as_text(key.key))->stamp;
+    if (key.version == stamp.version) return TableVerdict::kApplied;
+    metrics_.conflicts.add();
+    return stamp.exists() ? TableVerdict::kBadVersion : TableVerdict::kNoSuchKey;
+}
+
+// Java's exists() removes an absent key, which needs no write. The length of a hash table must advance, though.
+bool Call::needs_write(Change::Kind kind, const wire::TableKey& key) const {
+    return kind == Change::Kind::kPut || is_hashed() || state_->hot().find(id(), as_text(key.key))->stamp.exists();
+}
+
+// Without a receipt, the request is outdated.
+Answer Call::answer_with(const Receipt* receipt, const container::Dependency& depends_on) const {
+    wire::TableChanged reply;
+    reply.ticket = ticket_of(container_);
+    reply.is_outdated = receipt == nullptr;
+    if (receipt != nullptr) {
+        reply.first_version = receipt->first_version;
+        reply.verdicts = Bytes::copy_of(receipt->verdicts);
+    }
+    return answer(std::move(reply), depends_on);
 }
 
 container::Dependency Call::fact() const {

@@ -55,7 +55,12 @@ private:
     Answer create(const wire::CreateTableSegment& message);
     std::optional<Answer> remove(const wire::DeleteTableSegment& message);
     std::optional<Answer> change(Change::Kind kind, std::int64_t expected_length);
-    Answer admit(Change& change);
+    std::optional<Answer> change_once(const wire::ChangeTable& message);
+    // Whether the keys are hot, and the local store can take another change.
+    bool may_change() const;
+    wire::TableVerdict check_version(const wire::TableKey& key) const;
+    bool needs_write(Change::Kind kind, const wire::TableKey& key) const;
+    Answer answer_with(const Receipt* receipt, const container::Dependency& depends_on) const;
 
     // Defined in call_reads.cc.
     std::optional<Answer> read_from_memory();

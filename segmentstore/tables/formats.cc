@@ -10,15 +10,16 @@ namespace millrace::tables {
 namespace {
 
 constexpr std::uint8_t kTablesVersion = 1;
+constexpr std::uint8_t kChangeWithReceiptVersion = 2;
 constexpr std::size_t kChangeHeadBytes = 15;
 constexpr std::size_t kChangeBytesMax = 17 * 1024 * 1024;
 
 Error malformed(const char* what) { return {ErrorCode::kCorrupt, std::string{what} + " is malformed"}; }
 
-Result<void> take_version(LittleEndianReader& in, const char* what) {
+Result<std::uint8_t> take_version(LittleEndianReader& in, const char* what, std::uint8_t newest = kTablesVersion) {
     const std::uint8_t version = in.u8();
-    if (version == kTablesVersion) return ok();
     if (version == 0) return malformed(what);
+    if (version <= newest) return version;
     return Error{ErrorCode::kUnsupported, kNewerVersionWrote + std::string{what}};
 }
 
@@ -33,16 +34,51 @@ Result<Progress> take_progress(LittleEndianReader& in, const char* what) {
     return progress;
 }
 
+void put_outcome(LittleEndianWriter& out, const Receipt& receipt) {
+    out.i64(receipt.writer);
+    out.i64(receipt.sequence);
+    out.u16(static_cast<std::uint16_t>(receipt.verdicts.size()));
+    out.bytes(as_bytes(receipt.verdicts));
+}
+
+Receipt take_outcome(LittleEndianReader& in) {
+    return {.writer = in.i64(), .sequence = in.i64(), .verdicts = std::string{as_text(in.bytes(in.u16()))}};
+}
+
 }  // namespace
+
+std::string encode_receipt(const Receipt& receipt) {
+    ByteBuffer bytes;
+    LittleEndianWriter out{bytes};
+    out.u8(kTablesVersion);
+    put_outcome(out, receipt);
+    out.u64(receipt.table);
+    out.i64(receipt.offset);
+    out.i64(receipt.first_version);
+    return std::string{as_text(bytes)};
+}
+
+Result<Receipt> decode_receipt(std::string_view bytes) {
+    constexpr const char* kWhat = "the receipt of a table's writer";
+    LittleEndianReader in{as_bytes(bytes)};
+    MR_TRY_VOID(take_version(in, kWhat));
+    Receipt receipt = take_outcome(in);
+    receipt.table = in.u64();
+    receipt.offset = in.i64();
+    receipt.first_version = in.i64();
+    if (in.failed() || in.remaining() > 0) return malformed(kWhat);
+    return receipt;
+}
 
 void encode_change(const Change& change, ByteBuffer& bytes) {
     const std::size_t begin = bytes.size();
     LittleEndianWriter out{bytes};
     out.u32(0);
-    out.u8(kTablesVersion);
+    out.u8(change.receipt ? kChangeWithReceiptVersion : kTablesVersion);
     out.u8(static_cast<std::uint8_t>(change.kind));
     out.u8(change.has_deltas ? 1 : 0);
     out.u64(change.table);
+    if (change.receipt) put_outcome(out, *change.receipt);
     for (const Change::Item& item : change.items) {
         out.i64(item.replaced.version);
         out.u32(item.replaced.value_bytes);
@@ -61,13 +97,16 @@ Result<std::size_t> decode_change(ByteView bytes, Change& change) {
     if (size < kChangeHeadBytes || size > kChangeBytesMax) return malformed(kWhat);
     if (bytes.size() < size) return std::size_t{0};
     LittleEndianReader in{bytes.first(size).subspan(4)};
-    MR_TRY_VOID(take_version(in, kWhat));
+    MR_TRY(const std::uint8_t version, take_version(in, kWhat, kChangeWithReceiptVersion));
     const std::uint8_t kind = in.u8();
     const std::uint8_t has_deltas = in.u8();
     change.table = in.u64();
     if (kind < 1 || kind > 3 || has_deltas > 1 || change.table == 0) return malformed(kWhat);
     change.kind = static_cast<Change::Kind>(kind);
     change.has_deltas = has_deltas == 1;
+    change.receipt.reset();
+    if (version == kChangeWithReceiptVersion) change.receipt = take_outcome(in);
+    if (in.failed()) return malformed(kWhat);
     change.items.clear();
     while (in.remaining() > 0) {
         Change::Item& item = change.items.emplace_back();

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -33,6 +34,18 @@ struct Stamp {
     bool is_large() const { return value_bytes > kInlineValueBytesMax; }
 };
 
+// The outcome of a writer's ChangeTable. A change stores only the writer, the sequence and the verdicts.
+struct Receipt {
+    TableId table = 0;
+    std::int64_t writer = 0;
+    std::int64_t sequence = 0;
+    std::int64_t offset = 0;  // of its change in the changelog
+    std::int64_t first_version = 0;
+    std::string verdicts{};
+};
+std::string encode_receipt(const Receipt& receipt);
+Result<Receipt> decode_receipt(std::string_view bytes);
+
 // One atomic change of one table. It borrows its keys and values.
 struct Change {
     enum class Kind : std::uint8_t { kPut = 1, kRemove = 2, kDrop = 3 };
@@ -46,6 +59,7 @@ struct Change {
     bool has_deltas = false;  // set for a hash table, which also indexes its keys by version
     TableId table = 0;
     std::vector<Item> items;
+    std::optional<Receipt> receipt{};
 };
 void encode_change(const Change& change, ByteBuffer& bytes);
 // Decodes the first change and returns its size, or 0 if `bytes` ends within it. Errors: kCorrupt, kUnsupported.
@@ -94,6 +108,7 @@ enum class Family : char {
     kProgress = 'P',
     kTotals = 'T',
     kVersion = 'V',
+    kReceipt = 'W',
     kPartial = 'X',  // exists if the store was built without the rows of lost tables
 };
 inline constexpr std::size_t kStoreKeyPrefixBytes = 9;

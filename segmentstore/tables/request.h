@@ -11,8 +11,8 @@
 namespace millrace::tables {
 
 using Request = std::variant<wire::CreateTableSegment, wire::DeleteTableSegment, wire::GetTableSegmentInfo,
-                             wire::UpdateTableEntries, wire::RemoveTableKeys, wire::ReadTable, wire::ReadTableKeys,
-                             wire::ReadTableEntries, wire::ReadTableEntriesDelta>;
+                             wire::UpdateTableEntries, wire::RemoveTableKeys, wire::ChangeTable, wire::ReadTable,
+                             wire::ReadTableKeys, wire::ReadTableEntries, wire::ReadTableEntriesDelta>;
 
 struct Answer {
     // With kOk, `frame` is the reply, which may be a table-specific refusal. For any other status, the session replies
@@ -30,7 +30,11 @@ inline wire::RequestId id_of(const Request& request) {
 }
 inline bool changes_keys(const Request& request) {
     return std::holds_alternative<wire::UpdateTableEntries>(request) ||
-           std::holds_alternative<wire::RemoveTableKeys>(request);
+           std::holds_alternative<wire::RemoveTableKeys>(request) || std::holds_alternative<wire::ChangeTable>(request);
+}
+inline bool puts_keys(const Request& request) {
+    const auto* const change = std::get_if<wire::ChangeTable>(&request);
+    return change != nullptr ? !change->removes : std::holds_alternative<wire::UpdateTableEntries>(request);
 }
 
 // Calls visit(key, value) for each key that the message names. Only an update has values.

@@ -42,24 +42,22 @@ Task<Result<void>> State::fetch(Keys keys) {
     co_return ok();
 }
 
-container::Lsn State::change(Change& change) {
-    std::int64_t version = table(change.table).length;
-    for (Change::Item& item : change.items) {
-        const Stamp put{version++, static_cast<std::uint32_t>(item.value.size())};
-        const Stamp stamp = change.kind == Change::Kind::kPut ? put : Stamp{};
-        item.replaced = hot_.set(change.table, item.key, stamp, item.value, admitted_.offset + 1);
-    }
-    shared_.metrics.changed_keys.add(change.items.size());
-    return record(change);
+void State::add_item(Change& change, std::string_view key, std::string_view value) {
+    const Stamp put{table(change.table).length + std::ssize(change.items), static_cast<std::uint32_t>(value.size())};
+    const Stamp stamp = change.kind == Change::Kind::kPut ? put : Stamp{};
+    change.items.push_back({key, value, hot_.set(change.table, key, stamp, value, admitted_.offset + 1)});
 }
 
 container::Lsn State::record(const Change& change) {
     const bool was_long = changelog_is_long();
     scratch_.clear();
     encode_change(change, scratch_);
-    admitted_.advance(scratch_);
+    Progress after = admitted_;
+    after.advance(scratch_);
     const container::Lsn lsn = archive_.append_change(scratch_);
     apply(change, lsn);
+    admitted_ = after;
+    shared_.metrics.changed_keys.add(change.items.size());
     if (batch_.bytes() >= kBatchBytes) write_due_.notify_all();
     if (!was_long && changelog_is_long()) checkpoint_due_.notify_all();
     return lsn;
@@ -78,7 +76,19 @@ void State::apply(const Change& change, container::Lsn lsn) {
     Table& changed = tables_[change.table];
     changed.newest = lsn;
     changed_.insert(change.table);
+    if (const std::optional<Receipt>& outcome = change.receipt)
+        keep_receipt(
+            {change.table, outcome->writer, outcome->sequence, admitted_.offset, changed.length, outcome->verdicts});
     for (const Change::Item& item : change.items) apply_item(change, item, changed);
+}
+
+void State::keep_receipt(Receipt receipt) {
+    const auto key_of = [](const Receipt& one) {
+        return store_key(0, Family::kReceipt,
+                         store_key(one.table, Family::kReceipt, static_cast<std::uint64_t>(one.writer)));
+    };
+    batch_.put(key_of(receipt), encode_receipt(receipt));
+    if (const std::optional<Receipt> evicted = receipts_.add(std::move(receipt))) batch_.remove(key_of(*evicted));
 }
 
 void State::apply_item(const Change& change, const Change::Item& item, Totals& totals) {

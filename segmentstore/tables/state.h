@@ -16,6 +16,7 @@
 #include "common/runtime/gate.h"
 #include "segmentstore/tables/changelog.h"
 #include "segmentstore/tables/hot_rows.h"
+#include "segmentstore/tables/receipts.h"
 
 namespace millrace::tables {
 
@@ -41,9 +42,12 @@ public:
     // Loads these keys into the hot rows. The caller must make no change meanwhile.
     Task<Result<void>> fetch(Keys keys);
 
-    // Admits a put or a removal and fills in its `replaced` stamps.
-    // REQUIRES: its keys are hot, and the container has no refusal().
-    container::Lsn change(Change& change);
+    const Receipts& receipts() const { return receipts_; }
+
+    // Adds an item to a put or a removal, and shows it in the hot rows. The caller must record() the change before it
+    // suspends. REQUIRES: the key is hot, and the container has no refusal().
+    void add_item(Change& change, std::string_view key, std::string_view value);
+    container::Lsn record(const Change& change);
     // Call this when the table's segment was deleted. Removes its rows in the background.
     void drop(TableId id);
 
@@ -70,8 +74,9 @@ private:
     static constexpr std::int64_t kUnwrittenBytesMax = 4 * 1024 * 1024;
 
     // Defined in state.cc.
-    container::Lsn record(const Change& change);
+    // The change begins at admitted_.
     void apply(const Change& change, container::Lsn lsn);
+    void keep_receipt(Receipt receipt);
     void apply_item(const Change& change, const Change::Item& item, Totals& totals);
     Task<Result<void>> write_batch();
     Task<void> write_loop();
@@ -80,6 +85,7 @@ private:
     // Defined in state_recovery.cc.
     std::string directory() const;
     Task<Result<void>> open_store();
+    Task<Result<void>> scan_own_rows(Family family, std::function<Result<void>(std::string_view)> take);
     Task<void> close_store();
     bool is_archive_loss(const Error& error) const;
     Task<Result<void>> recover(bool rebuild);
@@ -110,6 +116,7 @@ private:
     HotRows hot_{shared_};
     std::unique_ptr<keyvalue::Store> store_;
     std::map<TableId, Table> tables_;
+    Receipts receipts_;
     std::vector<TableId> deleted_;  // deleted tables whose rows are not removed yet
 
     Progress admitted_;

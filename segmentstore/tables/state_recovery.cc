@@ -150,13 +150,24 @@ Task<Result<void>> State::open_store() {
     MR_CO_TRY(written_, progress ? decode_progress(*progress) : Result<Progress>{Progress{}});
     admitted_ = written_;
     tables_.clear();
-    const std::string prefix = store_key(0, Family::kTotals);
+    receipts_ = {};
+    MR_CO_TRY_VOID(co_await scan_own_rows(Family::kTotals, [this](std::string_view row) -> Result<void> {
+        MR_TRY(const auto totals, decode_totals(row));
+        tables_[totals.first] = {totals.second, {}};
+        return ok();
+    }));
+    co_return co_await scan_own_rows(Family::kReceipt, [this](std::string_view row) -> Result<void> {
+        MR_TRY(Receipt receipt, decode_receipt(row));
+        receipts_.add(std::move(receipt));
+        return ok();
+    });
+}
+
+Task<Result<void>> State::scan_own_rows(Family family, std::function<Result<void>(std::string_view)> take) {
+    const std::string prefix = store_key(0, family);
     for (std::optional<std::string> next = prefix; next;) {
         MR_CO_TRY(keyvalue::Page page, co_await store_->scan(*next, keyvalue::end_of_prefix(prefix)));
-        for (const keyvalue::Row& row : page.rows) {
-            MR_CO_TRY(const auto totals, decode_totals(row.value));
-            tables_[totals.first] = {totals.second, {}};
-        }
+        for (const keyvalue::Row& row : page.rows) MR_CO_TRY_VOID(take(row.value));
         next = std::move(page.next);
     }
     co_return ok();

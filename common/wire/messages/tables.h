@@ -198,6 +198,58 @@ struct TableKeysRemoved {
     }
 };
 
+// Millrace's own request, from feature level 6. It holds several updates, each of which takes effect wholly or not at
+// all. A repeat with the same writer and sequence gets the first reply, and changes nothing.
+struct ChangeTable {
+    RequestId request_id = 0;
+    std::string segment;
+    std::string delegation_token;
+    std::int64_t writer = 0;    // random; a writer has one request in flight
+    std::int64_t sequence = 0;  // rises with each request of the writer
+    std::int64_t ticket = 0;    // the store has issued it before the request's first attempt
+    bool removes = false;       // all updates remove their keys, and the values are empty
+    std::vector<TableEntry> entries;
+    std::vector<std::int32_t> update_sizes;  // the number of entries in each update
+
+    static constexpr std::size_t kUpdatesMax = 256;
+    static constexpr FrameType kType = FrameType::kChangeTable;
+    bool operator==(const ChangeTable&) const = default;
+    template <class V, class M>
+    static void walk(V& v, M& m) {
+        v("request_id", m.request_id);
+        v("segment", m.segment);
+        v.token("delegation_token", m.delegation_token);
+        v("writer", m.writer);
+        v("sequence", m.sequence);
+        v("ticket", m.ticket);
+        v("removes", m.removes);
+        v.list("entries", m.entries);
+        v.list("update_sizes", m.update_sizes);
+    }
+};
+
+enum class TableVerdict : std::uint8_t { kApplied = 0, kBadVersion = 1, kNoSuchKey = 2 };
+
+struct TableChanged {
+    RequestId request_id = 0;
+    std::int64_t ticket = 0;  // for later requests
+    // This attempt has changed nothing, and the store cannot tell whether an earlier one has.
+    bool is_outdated = false;
+    std::int64_t first_version = 0;  // the entries of applied puts have consecutive versions
+    Bytes verdicts;                  // a TableVerdict for each update; missing ones are kApplied
+
+    static constexpr FrameType kType = FrameType::kTableChanged;
+    bool operator==(const TableChanged&) const = default;
+    template <class V, class M>
+    static void walk(V& v, M& m) {
+        v("request_id", m.request_id);
+        v("ticket", m.ticket);
+        v("is_outdated", m.is_outdated);
+        v("first_version", m.first_version);
+        v("verdicts", m.verdicts);
+    }
+};
+
 // The server ignores the keys' versions.
 struct ReadTable {
     RequestId request_id = 0;

@@ -150,6 +150,21 @@ const std::vector<GoldenFrame>& golden_frames() {
          "0000004c 00000041 00000000000000070003732f740003746f6b000000020000000d000000016bffffffffffffffff"
          "0000000e0000000261620000000000000007ffffffffffffffff"},
         {"TableKeysRemoved", TableKeysRemoved{7, "s/t"}, "0000004d 0000000d 00000000000000070003732f74"},
+        {"ChangeTable",
+         ChangeTable{7,
+                     "s/t",
+                     "tok",
+                     9,
+                     2,
+                     36,
+                     false,
+                     {{{Bytes::copy_of("k"), kTableKeyNotExists}, Bytes::copy_of("vv")}},
+                     {1}},
+         "000000e6 00000052 0000000000000007 0003732f74 0003746f6b 0000000000000009 0000000000000002 0000000000000024 "
+         "00"
+         "00000001 0000000d 00000001 6b ffffffffffffffff 00000006 00000002 7676 00000001 00000001"},
+        {"TableChanged", TableChanged{7, 36, false, 5, golden_bytes("0001")},
+         "000000e7 0000001f 0000000000000007 0000000000000024 00 0000000000000005 00000002 0001"},
         {"ReadTable",
          ReadTable{7, "s/t", "tok", {{Bytes::copy_of("k"), kTableKeyNotExists}, {Bytes::copy_of("ab"), 7}}},
          "0000004e 00000039 00000000000000070003732f740003746f6b000000020000000d000000016bffffffffffffffff"
