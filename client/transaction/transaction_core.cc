@@ -25,7 +25,7 @@ Result<void> check_transaction_options(const TransactionOptions& options) {
     if (options.lease < kTransactionLeaseMin || options.lease > kTransactionLeaseMax) {
         return Error{ErrorCode::kInvalidArgument, "the lease is " + std::to_string(options.lease.count()) +
                                                       " ms; it can be 10 s to 1 day, and at most the server's "
-                                                      "transaction-lease-max-seconds (10 min by default)"};
+                                                      "transaction-lease-max-seconds (a day by default)"};
     }
     const auto printable = [](char c) { return c >= ' ' && c <= '~'; };
     if (options.writer_name.size() > kWriterNameBytesMax || !std::ranges::all_of(options.writer_name, printable)) {

@@ -36,7 +36,7 @@ struct ControllerOptions {
     static constexpr TunableTime kWatermarkPeriod{
         .initial = std::chrono::seconds{10}, .min = std::chrono::seconds{1}, .max = std::chrono::hours{1}};
     static constexpr TunableTime kTransactionLeaseMax{
-        .initial = std::chrono::minutes{10}, .min = std::chrono::seconds{10}, .max = std::chrono::days{7}};
+        .initial = std::chrono::days{1}, .min = std::chrono::seconds{10}, .max = std::chrono::days{7}};
     // A reader finds its way to a stream's head from this many epochs before it.
     static constexpr TunableNumber kEpochsBeforeHead{.initial = 1024, .min = 1, .max = 500'000};
     // How long a server lets close() wait for running calls.

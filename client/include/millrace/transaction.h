@@ -39,7 +39,7 @@ enum class TransactionStatus : std::uint8_t {
 
 struct TransactionOptions {
     // The server aborts an open transaction this long after its last ping. The client pings while the Transaction
-    // object exists. From 10 s up to the server's limit, which is 10 min by default.
+    // object exists. From 10 s up to the server's limit, which is a day by default.
     std::chrono::milliseconds lease{60'000};
     // Like WriterOptions::memory_bytes, but per transaction. It does not limit the size of a transaction.
     std::size_t memory_bytes = 64 * 1024 * 1024;

@@ -241,10 +241,10 @@ TEST_F(Transacting, TheFirstDecisionHoldsAndMayBeRepeated) {
 
 TEST_F(Transacting, BadInputChangesNothing) {
     start();
-    for (const auto lease : {-1ms, 9999ms, 600'001ms, std::chrono::milliseconds::max()})
+    for (const auto lease : {-1ms, 9999ms, 86'400'001ms, std::chrono::milliseconds::max()})
         EXPECT_EQ(begin(lease).error().code(), ErrorCode::kInvalidArgument);
     const TransactionId id = begin().value();
-    for (const auto lease : {0ms, 600'001ms}) EXPECT_EQ(ping(id, lease).error().code(), ErrorCode::kInvalidArgument);
+    for (const auto lease : {0ms, 86'400'001ms}) EXPECT_EQ(ping(id, lease).error().code(), ErrorCode::kInvalidArgument);
     EXPECT_FALSE(commit(id, 1, std::string(1025, 'w')));
 
     const StreamName other{"s", "other"};

@@ -146,7 +146,7 @@ class AtomicWriteTest(SystemTest):
         unknown = "00000000-0000-0000-0000-00000000002a"
         self.refused(self.cli("write", "s/t", "--lease", "20s"), 2, "--atomic")
         self.refused(self.cli("write", "s/t", "--atomic", "--lease", "1s"), 2, "at least 10s")
-        self.refused(self.cli("write", "s/t", "--atomic", "--lease", "23h"), 1, "lease")
+        self.refused(self.cli("write", "s/t", "--atomic", "--lease", "25h"), 1, "lease")
         self.refused(self.cli("write", "s/none", "--atomic"), 1, "s/none does not exist")
         self.refused(self.cli("transaction", "list", "s/none"), 1, "s/none")
         self.refused(self.cli("transaction", "status", "s/t", "17"), 2, "not a transaction id")

@@ -330,7 +330,7 @@ final class Cases {
 
     void transactions() {
         streams.create(stream, StreamConfig.of(1));
-        refused(Code.INVALID_ARGUMENT, () -> client.beginTransaction(stream, Duration.ofHours(2)));
+        refused(Code.INVALID_ARGUMENT, () -> client.beginTransaction(stream, Duration.ofHours(25)));
         refused(Code.NOT_FOUND, () -> client.resumeTransaction(stream, new UUID(0, 12_345), LEASE));
         Transaction aborted = client.beginTransaction(stream, LEASE);
         writeRound(aborted.events(), 8, 0);

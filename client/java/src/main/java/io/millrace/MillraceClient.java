@@ -100,7 +100,7 @@ public final class MillraceClient implements AutoCloseable {
 
     /**
      * Begins a transaction. The server aborts it if no client renews it within the lease: 10 s up to the server's
-     * limit, which is 10 minutes by default.
+     * limit, which is a day by default.
      */
     public Transaction beginTransaction(StreamName stream, Duration lease) {
         return Transaction.begin(core, stream, lease);

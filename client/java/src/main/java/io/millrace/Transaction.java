@@ -194,7 +194,7 @@ public final class Transaction implements AutoCloseable {
     private static void checkLease(Duration lease) {
         if (lease.compareTo(Duration.ofSeconds(10)) >= 0 && lease.compareTo(Duration.ofDays(1)) <= 0) return;
         throw MillraceException.invalid("the lease is " + lease + "; it can be 10 s to 1 day, and at most the server's "
-                + "transaction-lease-max-seconds (10 min by default)");
+                + "transaction-lease-max-seconds (a day by default)");
     }
 
     /** Returns only if the transaction is committed with all its events. */
