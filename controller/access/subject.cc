@@ -192,6 +192,7 @@ constexpr std::array kRequestReaders{
     RequestReader{"CopyRequest", read_message<records::CopyRequest>},
     RequestReader{"HeatmapRequest", read_heatmap_request},
     RequestReader{"HistoryRequest", read_message<records::HistoryRequest>},
+    RequestReader{"ListTransactionsRequest", read_message<records::ListTransactionsRequest>},
     RequestReader{"SchemaRequest", read_schema_request},
     RequestReader{"TopicRequest", read_message<records::TopicRequest>},
     RequestReader{"TopicsRequest", read_message<records::TopicsRequest>},

@@ -41,7 +41,17 @@ Lookup Book::find(Id id) const {
     return outcome_of(record_, number);
 }
 
-Result<Id> Book::create(std::chrono::milliseconds lease) {
+std::vector<Id> Book::tagged(std::uint64_t tag, std::optional<Id> after) const {
+    const std::uint64_t nonce = record_.stream();
+    const bool has_bound = after && *after == Id::of(nonce, after->epoch(), after->number(nonce));
+    std::vector<Id> ids;
+    for (const TransactionRecord& one : record_.open()) {
+        if (one.tag() == tag && (!has_bound || one.number() > after->number(nonce))) ids.push_back(id_of(one));
+    }
+    return ids;
+}
+
+Result<Id> Book::create(std::chrono::milliseconds lease, std::uint64_t tag) {
     if (is_closing()) return Error{ErrorCode::kSealed, "the stream is sealed"};
     if (stream_.state() == StreamRecord::CREATING)
         return Error{ErrorCode::kUnavailable, "the stream is still being created"};
@@ -69,6 +79,7 @@ Result<Id> Book::create(std::chrono::milliseconds lease) {
     one.set_epoch(is_rolling() ? record_.roll().home() : stream_.current().reference_epoch());
     one.set_lease_ms(static_cast<std::uint32_t>(lease.count()));
     one.set_creation(TransactionRecord::NOTED);
+    if (record_.open_size() <= kTaggedMax) one.set_tag(tag);
     record_.set_next_number(one.number() + 1);
     state_.changed = true;
     return id_of(one);

@@ -13,6 +13,7 @@ namespace millrace::controller::transactions {
 
 // These limits keep the record within one node.
 inline constexpr int kUnfinishedMax = 10'000;
+inline constexpr int kTaggedMax = 2000;
 inline constexpr std::size_t kWriterIdBytesMax = 1024;
 inline constexpr std::size_t kPendingWriterBytesMax = 128 * 1024;
 inline constexpr std::size_t kBindingBytesMax = 96 * 1024;
@@ -39,7 +40,9 @@ public:
     Lookup find(Id id) const;
 
     // Errors: kSealed, kFailedPrecondition (too many transactions), kUnavailable (the stream is being created).
-    Result<Id> create(std::chrono::milliseconds lease);
+    Result<Id> create(std::chrono::milliseconds lease, std::uint64_t tag = 0);
+    // The open transactions with this tag that began after `after`, or all of them if that id is of another stream.
+    std::vector<Id> tagged(std::uint64_t tag, std::optional<Id> after) const;
     // The following methods affect only open transactions.
     // Whether a store may create a segment of the transaction now. `notes_it`: the caller began the transaction, and
     // will remember the segment.

@@ -76,10 +76,10 @@ struct Call {
                     ". The server's setting transaction-lease-max-seconds sets the upper limit"};
     }
 
-    Task<Result<Created>> begin(std::int64_t lease_ms, std::size_t count) const {
+    Task<Result<Created>> begin(std::int64_t lease_ms, std::size_t count, std::uint64_t tag = 0) const {
         const std::chrono::milliseconds lease{lease_ms};
         if (lease < kLeaseMin || lease > lease_max) co_return bad_lease(lease.count(), kLeaseMin.count());
-        Result<Created> created = co_await coordinator->create(lease, count);
+        Result<Created> created = co_await coordinator->create(lease, count, tag);
         if (created) co_return created;
         co_return std::move(created).error().while_doing("beginning a transaction on '" + name.to_string() + "'");
     }
@@ -100,7 +100,7 @@ struct Call {
     Task<Result<records::BeginTransactionsReply>> begin_all(records::BeginTransactionsRequest request) const {
         if (request.count() < 1 || request.count() > kBatchedTransactionsMax)
             co_return bad_count("begin", request.count());
-        MR_CO_TRY(const Created created, co_await begin(request.lease_ms(), request.count()));
+        MR_CO_TRY(const Created created, co_await begin(request.lease_ms(), request.count(), request.tag()));
         records::BeginTransactionsReply reply;
         reply.set_high(created.ids.front().high);
         for (const Id id : created.ids) reply.add_low(id.low);
@@ -123,6 +123,21 @@ struct Call {
         MR_CO_TRY(const std::vector<State> states, co_await coordinator->commit(std::move(ids)));
         records::Verdicts reply;
         for (const State state : states) reply.add_accepted(commits(state));
+        co_return reply;
+    }
+
+    Task<Result<records::ListTransactionsReply>> list_tagged(records::ListTransactionsRequest request) const {
+        if (request.tag() == 0) co_return Error{ErrorCode::kInvalidArgument, "listTransactions needs a tag"};
+        std::optional<Id> after;
+        if (request.has_after_high()) after = Id{request.after_high(), request.after_low()};
+        std::vector<Id> ids;
+        const Coordinator::Change read = [&](Book& book) { ids = book.tagged(request.tag(), after); };
+        MR_CO_TRY_VOID(co_await coordinator->apply(read));
+        records::ListTransactionsReply reply;
+        for (const Id id : ids) {
+            reply.add_high(id.high);
+            reply.add_low(id.low);
+        }
         co_return reply;
     }
 
@@ -242,6 +257,7 @@ std::map<std::string, rpc::Handler> handlers(Transactions& transactions, std::ch
     add("listCompletedTransactions", &Call::list);
     add("/millrace.Cluster/beginTransactions", &Call::begin_all);
     add("/millrace.Cluster/commitTransactions", &Call::commit_all);
+    add("/millrace.Cluster/listTransactions", &Call::list_tagged);
     add(kAllowMethod, &Call::allow);
     constexpr proto::Listed kRefresh{kRefreshMethod};
     all.emplace(kRefresh.row.path(), [&transactions](rpc::Request request) -> Task<Result<std::string>> {

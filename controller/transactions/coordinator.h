@@ -66,7 +66,7 @@ public:
 
     // Defined in coordinator_begin.cc.
     // Begins all `count` transactions or none.
-    Task<Result<Created>> create(std::chrono::milliseconds lease, std::size_t count = 1);
+    Task<Result<Created>> create(std::chrono::milliseconds lease, std::size_t count = 1, std::uint64_t tag = 0);
     // Whether a store may create each of these segments. If so, the end of its transaction will visit it.
     Task<Result<std::vector<bool>>> allow_segments(std::vector<std::string> names);
 

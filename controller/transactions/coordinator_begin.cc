@@ -5,9 +5,12 @@
 
 namespace millrace::controller::transactions {
 
-Task<Result<Created>> Coordinator::create(std::chrono::milliseconds lease, std::size_t count) {
+Task<Result<Created>> Coordinator::create(std::chrono::milliseconds lease, std::size_t count, std::uint64_t tag) {
     last_request_ = clock_.now();
-    std::optional<Created> created = co_await take_spares(lease, count);
+    if (!context_.streams.allows(feature::kJobMarks)) tag = 0;
+    // A spare has no tag.
+    std::optional<Created> created;
+    if (tag == 0) created = co_await take_spares(lease, count);
     if (!created) {
         std::vector<Id> ids;
         std::optional<Error> refusal;
@@ -16,7 +19,7 @@ Task<Result<Created>> Coordinator::create(std::chrono::milliseconds lease, std::
             stream = book.state().stream;
             refusal.reset();
             for (ids.clear(); ids.size() < count && !refusal;) {
-                const Result<Id> id = book.create(lease);
+                const Result<Id> id = book.create(lease, tag);
                 if (id) ids.push_back(*id);
                 if (!id) refusal = id.error();
             }

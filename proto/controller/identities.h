@@ -81,6 +81,7 @@ inline constexpr auto kReadingCalls = std::to_array<std::string_view>({"getContr
                                                                        "isStreamCutValid",
                                                                        "checkTransactionState",
                                                                        "listCompletedTransactions",
+                                                                       "listTransactions",
                                                                        "listScopes",
                                                                        "checkScopeExists",
                                                                        "checkStreamExists",

@@ -172,7 +172,7 @@ inline constexpr std::array<ControllerMethod, 46> kControllerMethods = {{
 }};
 
 // The calls that Millrace adds on the same port. A request is named only if its contents matter for access.
-inline constexpr std::array<ControllerMethod, 39> kOwnMethods = {{
+inline constexpr std::array<ControllerMethod, 40> kOwnMethods = {{
     {"getStatus", "", "", Permission::kRead, Resource::kRoot, Rule::kAlways, Token::kNone, Log::kNo, kOwnService},
     {"change", "Change", "", Permission::kReadUpdate, Resource::kRoot, Rule::kAlways, Token::kNone, Log::kYes,
      kOwnService},
@@ -216,6 +216,8 @@ inline constexpr std::array<ControllerMethod, 39> kOwnMethods = {{
     {"beginTransactions", "BeginTransactionsRequest", "", Permission::kAppend, Resource::kStream, Rule::kAlways,
      Token::kNone, Log::kNo, kOwnService},
     {"commitTransactions", "CommitTransactionsRequest", "", Permission::kAppend, Resource::kStream, Rule::kAlways,
+     Token::kNone, Log::kNo, kOwnService},
+    {"listTransactions", "ListTransactionsRequest", "", Permission::kAppend, Resource::kStream, Rule::kAlways,
      Token::kNone, Log::kNo, kOwnService},
     {"createCopy", "CopyRequest", "", Permission::kReadUpdate, Resource::kScope, Rule::kAlways, Token::kNone, Log::kYes,
      kOwnService},

@@ -60,8 +60,10 @@ def calls():
     assert {"node", "update root"} <= {needs for _, needs in own}, own
     # The server reads these requests before it checks the permission. The change is a roll call.
     bodies = {"getHeatmap": field(1, 1) + field(2, f"{SCOPE}/orders"), "change": field(1, 1) + field(2, 7)}
-    for method in ("getHistory", "beginTransactions", "commitTransactions", "createCopy", "describeCopy", "changeCopy"):
+    for method in ("getHistory", "createCopy", "describeCopy", "changeCopy"):
         bodies[method] = field(1, SCOPE) + field(2, "orders")
+    for verb in ("begin", "commit", "list"):
+        bodies[f"{verb}Transactions"] = field(1, SCOPE) + field(2, "orders")
     for verb in ("create", "describe", "change", "truncate", "delete", "partition"):
         bodies[f"{verb}Topic"] = field(1, SCOPE) + field(2, "orders")
     bodies["listPrelude"] = bodies["describeTopic"]

@@ -488,6 +488,33 @@ TEST_F(Transacting, EachTransactionOfACallHasItsOwnVerdict) {
     EXPECT_EQ(begun.parents_size(), 0);
 }
 
+TEST_F(Transacting, ATagFindsTheOpenTransactionsAfterAGivenOne) {
+    start();
+    const auto begin_tagged = [this](std::uint64_t tag) {
+        auto request = about_stream<records::BeginTransactionsRequest>();
+        request.set_lease_ms(60'000);
+        request.set_count(1);
+        request.set_tag(tag);
+        records::BeginTransactionsReply begun;
+        EXPECT_TRUE(begun.ParseFromString(call(holder(), "beginTransactions", request).value()));
+        return TransactionId{std::int64_t(begun.high()), std::int64_t(begun.low(0))};
+    };
+    auto request = about_stream<records::ListTransactionsRequest>();
+    const auto listed = [&] {
+        records::ListTransactionsReply reply;
+        EXPECT_TRUE(reply.ParseFromString(call(holder(), "listTransactions", request).value()));
+        return std::vector<std::int64_t>(reply.low().begin(), reply.low().end());
+    };
+    const std::vector<TransactionId> ids{begin_tagged(7), begin_tagged(7), begin_tagged(8), begin_tagged(7)};
+    EXPECT_EQ(call(holder(), "listTransactions", request).error().code(), ErrorCode::kInvalidArgument);
+    request.set_tag(7);
+    ASSERT_TRUE(commit(ids[1]));
+    EXPECT_EQ(listed(), (std::vector{ids[0].low, ids[3].low}));
+    request.set_after_high(static_cast<std::uint64_t>(ids[1].high));
+    request.set_after_low(static_cast<std::uint64_t>(ids[1].low));
+    EXPECT_EQ(listed(), std::vector{ids[3].low});
+}
+
 TEST_F(Transacting, ARollReplacesOnlyTheSegmentsThatDiffer) {
     start();
     const TransactionId old = filled();
