@@ -33,12 +33,18 @@ bool has_decided(const records::BookmarkRecord& record, const records::BookmarkR
            same_entries(record.positions(), request.positions()) && !MR_MUTANT("bookmarks.repeat_is_refused");
 }
 
+// Changes with each open and commit, but is of no use for a commit.
+std::uint64_t stamp_of(const records::BookmarkRecord& record) {
+    return record.current().nonce() ^ record.current().number();
+}
+
 records::Bookmark description_of(const StoredBookmark& bookmark) {
     records::Bookmark description;
     description.set_name(bookmark.key.plain_name());
     *description.mutable_positions() = bookmark.record.positions();
     description.set_committed_ms(bookmark.record.committed_ms());
     if (bookmark.record.has_reader()) *description.mutable_reader() = bookmark.record.reader();
+    if (!bookmark.record.mark().empty()) description.set_mark_stamp(stamp_of(bookmark.record));
     return description;
 }
 
@@ -46,6 +52,22 @@ void claim(records::BookmarkRecord& record, const records::BookmarkRequest& requ
            const store::StreamStore& streams) {
     if (record.owner().empty() && !request.for_others() && !request.has_reader() && streams.allows(feature::kOwners))
         record.set_owner(request.user());
+    if (streams.allows(feature::kJobMarks)) record.set_mark(request.mark());
+}
+
+Result<void> check_mark(const StoredBookmark& bookmark, const records::BookmarkRequest& request) {
+    const records::BookmarkRecord& record = bookmark.record;
+    const std::string name = bookmark.key.to_string();
+    if (request.unmarks() != 0) {
+        if (stamp_of(record) == request.unmarks() || record.opened_by() == request.request()) return ok();
+        return Error{ErrorCode::kFailedPrecondition,
+                     "bookmark " + name + " has changed meanwhile, so its job may still run"};
+    }
+    if (record.mark().empty() || record.mark() == request.mark()) return ok();
+    return Error{ErrorCode::kFailedPrecondition,
+                 "bookmark " + name + " is marked by a Flink job that still runs, or that ended without a savepoint. " +
+                     "Restore that job and stop it with a savepoint, or accept that its last output may be missing, " +
+                     "and run `millrace bookmark unmark " + name + "`"};
 }
 
 Error no_bookmark(const BookmarkKey& key) { return {ErrorCode::kNotFound, "no bookmark '" + key.to_string() + "'"}; }
@@ -55,6 +77,12 @@ Error no_bookmark(const BookmarkKey& key) { return {ErrorCode::kNotFound, "no bo
 Task<Result<records::BookmarkReply>> Bookmarks::open(Request request) {
     MR_CO_TRY(const BookmarkKey key, check_request(request));
     MR_CO_TRY(std::optional<StoredBookmark> bookmark, co_await store_.load(key));
+    if (!bookmark && request.unmarks() != 0) co_return no_bookmark(key);
+    if (const Result<void> allowed = bookmark ? check_mark(*bookmark, request) : ok(); !allowed) {
+        // This session may lag behind the write that has cleared the mark.
+        MR_CO_TRY_VOID(co_await store_.confirm(key, bookmark));
+        co_return allowed.error();
+    }
     records::BookmarkRecord record;
     Reply reply;
     if (request.has_reader()) {

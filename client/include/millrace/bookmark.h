@@ -63,6 +63,7 @@ struct BookmarkDescription {
     std::string reader;  // empty unless it belongs to a group's reader
     std::vector<Stream> streams;
     std::optional<std::chrono::system_clock::time_point> committed_at;
+    bool marked = false;  // a Flink job uses it, or has ended without a savepoint
 };
 
 // Every call fails with kNotFound if the scope does not exist.
@@ -71,13 +72,18 @@ public:
     virtual ~BookmarkManager() = default;
 
     // Creates the bookmark if it is missing, fences the program that had it open, and completes that program's last
-    // commit. kFailedPrecondition: the scope has 1,000 bookmarks.
+    // commit. kFailedPrecondition: the scope has 1,000 bookmarks, or the bookmark is marked.
     virtual Result<std::unique_ptr<Bookmark>> open(const BookmarkName& name) = 0;
     // These two fence no program. The list is sorted by name.
     virtual Result<BookmarkDescription> describe(const BookmarkName& name) = 0;
     virtual Result<std::vector<BookmarkDescription>> list(const std::string& scope) = 0;
     // Completes the last commit, and fences the program that has the bookmark open.
     virtual Result<void> remove(const BookmarkName& name) = 0;
+    // Clears a Flink job's mark and fences that job, so that any program can open the bookmark. Does nothing without a
+    // mark.
+    virtual Result<void> unmark(const BookmarkName& /*name*/) {
+        return Error{ErrorCode::kUnsupported, "this subclass of BookmarkManager does not implement unmark()"};
+    }
 };
 
 }  // namespace millrace

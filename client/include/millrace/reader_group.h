@@ -95,6 +95,7 @@ struct GroupDescription {
     std::vector<Stream> streams;    // in the same order as config.streams
     std::int64_t unread_bytes = 0;  // the total for all streams
     std::vector<std::string> pending_checkpoints;
+    bool marked = false;  // only readers with a bookmark may join
 };
 
 // The keys of one segment. The events of a key are in one segment at a time, so a reader can keep its state by segment.
@@ -220,7 +221,8 @@ public:
     virtual Result<void> remove(const GroupName& group) = 0;
 
     // Adds a reader. If a dead C++ reader has the same name, the call waits up to that reader's takeover_timeout and
-    // replaces it. kAlreadyExists: a live reader or a Java reader has the name.
+    // replaces it. kAlreadyExists: a live reader or a Java reader has the name. kFailedPrecondition: the group is
+    // marked.
     virtual Result<std::unique_ptr<GroupReader>> join(const GroupName& group, GroupReaderOptions options = {}) = 0;
     // Removes a dead reader now; the others continue at its stored position. kNotFound: no such reader.
     virtual Result<void> reader_offline(const GroupName& group, const std::string& reader) = 0;
@@ -248,7 +250,8 @@ public:
 
     // Like join(), for a reader whose output is in transactions. Its events count as finished only after commit_with(),
     // which next() asks for at each store_interval and before a segment moves; close() commits nothing. The output is
-    // written exactly once if all readers of the group join in this way. Errors: also those of BookmarkManager::open().
+    // written exactly once if all readers of the group join in this way, so the call marks the group, and join() then
+    // refuses it. Errors: also those of BookmarkManager::open().
     virtual Result<std::unique_ptr<GroupReader>> join_with_bookmark(const GroupName& /*group*/,
                                                                     GroupReaderOptions /*options*/ = {}) {
         return Error{ErrorCode::kUnsupported, "this subclass of GroupManager does not implement join_with_bookmark()"};
@@ -262,6 +265,17 @@ public:
     virtual void join_with_bookmark_async(const GroupName& group, GroupReaderOptions options,
                                           Completion<std::unique_ptr<GroupReader>> done) {
         done(join_with_bookmark(group, std::move(options)));
+    }
+
+    // Clears the mark of join_with_bookmark(), so that join() works again. The group continues after the last commit of
+    // each reader. kFailedPrecondition: a reader with a bookmark is still in the group.
+    virtual Result<void> unmark(const GroupName& /*group*/) {
+        return Error{ErrorCode::kUnsupported, "this subclass of GroupManager does not implement unmark()"};
+    }
+    // Stores the last commits of readers with bookmarks that have left, so that describe() has the exact position.
+    // kFailedPrecondition: such a reader is still in the group.
+    virtual Result<void> recover_readers(const GroupName& /*group*/) {
+        return Error{ErrorCode::kUnsupported, "this subclass of GroupManager does not implement recover_readers()"};
     }
 };
 
