@@ -13,6 +13,7 @@
 #include "common/base/error_reasons.h"
 #include "common/base/transient.h"
 #include "proto/controller/controller.pb.h"
+#include "proto/controller/identities.h"
 #include "proto/controller/methods.h"
 
 namespace millrace::client {
@@ -26,6 +27,8 @@ constexpr int kAttemptsMax = 10;
 constexpr std::chrono::milliseconds kSlowAfterMin{50};
 constexpr std::chrono::seconds kSlowAfterMax{1};
 constexpr std::chrono::milliseconds kSlowAfterInCluster{500};
+// A ticket is outdated only by a change that has succeeded, so only a flood of those uses so many.
+constexpr int kTicketsMax = 100;
 constexpr std::chrono::seconds kDiscoverEvery{30};
 // A controller that is missing from the list may only be restarting.
 constexpr std::chrono::minutes kForgetAfter{10};
@@ -114,6 +117,36 @@ Controllers::MemberPtr Controllers::first_except(const std::vector<MemberPtr>& t
 }
 
 Task<Result<Controllers::Answer>> Controllers::call(std::string method, std::string body, CallTimeouts call_timeouts) {
+    if (!proto::needs_ticket(method)) return repeat(std::move(method), std::move(body), call_timeouts);
+    return call_once({std::move(method), std::move(body)}, {std::string{proto::kTicketMethod}, ""}, call_timeouts);
+}
+
+Task<Result<Controllers::Answer>> Controllers::call_once(Request change, Request for_ticket,
+                                                         CallTimeouts call_timeouts) {
+    const std::string name = change.method.substr(change.method.rfind('/') + 1);
+    for (int tickets = 0; tickets < kTicketsMax; ++tickets) {
+        Result<Answer> ticket =
+            co_await repeat(for_ticket.method, for_ticket.body, {call_timeouts.tries, call_timeouts.reply});
+        // Pravega and older servers know no tickets, and change objects by their names.
+        if (!ticket && !ticket.error().is(ErrorCode::kUnsupported) && !ticket.error().is(ErrorCode::kInvalidArgument))
+            co_return std::move(ticket).error().not_applied();
+        Result<Answer> answer =
+            co_await repeat(change.method, change.body + (ticket ? ticket->body : ""), call_timeouts);
+        const std::optional<Fate> earlier = answer ? std::nullopt : proto::fate_of_ticket(answer.error());
+        if (!earlier) co_return answer;
+        if (*earlier == Fate::kUnknown && answer.error().fate() == Fate::kUnknown) {
+            co_return Error{ErrorCode::kUnavailable,
+                            "the reply to " + name +
+                                " was lost, and the server cannot tell whether it has taken effect. "
+                                "Look at the object before you repeat the change",
+                            Fate::kUnknown};
+        }
+    }
+    co_return Error{ErrorCode::kUnavailable, "other changes keep overtaking " + name + "; try again"};
+}
+
+Task<Result<Controllers::Answer>> Controllers::repeat(std::string method, std::string body,
+                                                      CallTimeouts call_timeouts) {
     MR_CO_TRY(const Gate::Pass pass, gate_.enter());
     const MonotonicTime end = runtime_.clock.now() + call_timeouts.tries;
     const Deadline reply_by{end + call_timeouts.reply};
@@ -175,14 +208,6 @@ Task<Result<std::string>> Controllers::attempt(MemberPtr member, std::string met
                                                Deadline reply_by, CallTimeouts call_timeouts) {
     if (gate_.closed()) co_return Error{ErrorCode::kClosed, "the client is closing"};
     if (rpc_ == nullptr) co_return co_await send(member, std::move(method), std::move(body), reply_by);
-
-    // Probe first: a frozen controller would apply the change when it wakes, long after another controller has.
-    if (call_timeouts.changes && several()) {
-        const auto awake = co_await attempt(member, proto::controller_method("getControllerServerList"), "", reply_by,
-                                            {call_timeouts.tries, call_timeouts.reply});
-        if (!is_answer(awake)) co_return Error{awake.error()}.not_applied();
-        if (gate_.closed()) co_return Error{ErrorCode::kClosed, "the client is closing"};
-    }
 
     // A channel cannot cancel a single call, so the call runs in the background and may outlive this wait.
     const auto reply = std::make_shared<Reply>();

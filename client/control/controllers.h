@@ -46,7 +46,14 @@ public:
     Controllers(Runtime runtime, std::unique_ptr<rpc::Channel> channel, Endpoint address);
 
     // `method` is the full path. An error's fate covers all attempts; kUnavailable names all addresses tried.
+    // A call of proto::kCallsWithTicket takes effect at most once.
     Task<Result<Answer>> call(std::string method, std::string body, CallTimeouts call_timeouts);
+    // Makes a change take effect at most once. The reply to `for_ticket` is the ticket, or empty.
+    struct Request {
+        std::string method;
+        std::string body;
+    };
+    Task<Result<Answer>> call_once(Request change, Request for_ticket, CallTimeouts call_timeouts);
 
     // Probes the current controller in the background, because its answers may be outdated: a controller that has lost
     // ZooKeeper still answers getURI from memory.
@@ -83,6 +90,8 @@ private:
     MemberPtr add(Endpoint address, std::unique_ptr<rpc::Channel> channel);
     // Returns the first member that is not in `tried`, starting at the current one; null if there is none.
     MemberPtr first_except(const std::vector<MemberPtr>& tried) const;
+    // Sends the same bytes until a controller answers.
+    Task<Result<Answer>> repeat(std::string method, std::string body, CallTimeouts call_timeouts);
     Task<Result<std::string>> attempt(MemberPtr member, std::string method, std::string body, Deadline reply_by,
                                       CallTimeouts call_timeouts);
     Task<Result<std::string>> send(MemberPtr member, std::string method, std::string body, Deadline deadline);

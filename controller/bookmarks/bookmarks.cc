@@ -92,6 +92,15 @@ Task<Result<records::BookmarkReply>> Bookmarks::open(Request request) {
         record.set_group(*group);
         *record.mutable_reader() = request.reader();
     }
+    // Only one program ever opens the bookmark of a reader.
+    const proto::Ticket ticket = request.has_reader() ? 0 : proto::ticket_of(request);
+    if (bookmark && (request.request() == 0 || bookmark->record.opened_by() != request.request())) {
+        // A late open must not fence a program that has committed or opened since.
+        MR_CO_TRY(const bool is_repeat, proto::is_repeat(bookmark->record.tickets(), ticket));
+        if (is_repeat || proto::is_after(bookmark->created.number(), ticket))
+            co_return proto::outdated_ticket(Fate::kUnknown);
+    }
+    proto::note_ticket(*(bookmark ? bookmark->record : record).mutable_tickets(), ticket);
     claim(bookmark ? bookmark->record : record, request, streams_);
     if (bookmark) {
         MR_CO_TRY(bookmark, co_await fence(std::move(*bookmark), request.request()));
@@ -204,7 +213,8 @@ Task<Result<records::BookmarkReply>> Bookmarks::remove(Request request) {
     if (request.has_reader())
         co_return Error{ErrorCode::kInvalidArgument, "a reader's bookmark goes with a reset or deletion of its group"};
     MR_CO_TRY(std::optional<StoredBookmark> bookmark, co_await store_.load(key));
-    if (!bookmark) co_return no_bookmark(key);
+    if (!bookmark || proto::is_after(bookmark->created.number(), proto::ticket_of(request))) co_return no_bookmark(key);
+    MR_CO_TRY_VOID(proto::is_repeat(bookmark->record.tickets(), proto::ticket_of(request)));
     MR_CO_TRY_VOID(co_await finish_and_remove(std::move(*bookmark)));
     MR_LOG_INFO("bookmark deleted", {"bookmark", key.to_string()});
     co_return Reply{};

@@ -55,7 +55,9 @@ Task<Result<std::string>> answer_bookmark_call(rpc::Request call, Attempt attemp
     Request request;
     if (!request.ParseFromString(call.body))
         co_return bad_bookmark(call.method + " needs a " + Request::descriptor()->name());
+    const proto::Ticket ticket = proto::ticket_of(request);
     request.DiscardUnknownFields();
+    if (ticket != 0) proto::set_ticket(request, ticket);
     for (int left = kBookmarkAttempts;;) {
         const auto reply = co_await attempt(request);
         if (reply) co_return reply->SerializeAsString();

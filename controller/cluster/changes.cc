@@ -7,6 +7,7 @@
 #include "common/cluster/records.h"
 #include "common/cluster/status.h"
 #include "common/telemetry/log.h"
+#include "proto/controller/ticket.h"
 
 namespace millrace::controller {
 namespace {
@@ -26,37 +27,44 @@ Task<Result<std::size_t>> count_apache_bookies(metadata::MetadataStore& session)
     }));
 }
 
-// Edits the stored record, which has more fields than cluster::Settings. kVersionMismatch: it is no longer `before`.
-Task<Result<void>> write_settings(metadata::MetadataStore& session, cluster::Settings before, cluster::Settings after) {
-    const std::string path{cluster::kSettingsPath};
-    MR_CO_TRY(const metadata::Node node, co_await session.get(path));
-    records::ClusterSettings record;
-    if (!record.ParseFromString(node.value) || record.version() == 0) {
-        co_return Error{ErrorCode::kCorrupt, "the settings of the cluster are damaged"};
-    }
-    if (cluster::to_settings(record) != before)
-        co_return Error{ErrorCode::kVersionMismatch, "the settings have changed"};
-    record.set_version(after.level);
-    record.set_log(static_cast<records::LogKind>(after.log));
-    record.set_roll_call(after.roll_call);
-    record.set_trust_calls(after.trust_calls);
-    cluster::set_chores(record, after.chores);
-    MR_CO_TRY_VOID(co_await session.set(path, record.SerializeAsString(), node.stat.version));
-    co_return ok();
+// The stored record has more fields than cluster::Settings.
+void put_settings(records::ClusterSettings& record, const cluster::Settings& settings) {
+    record.set_version(settings.level);
+    record.set_log(static_cast<records::LogKind>(settings.log));
+    record.set_roll_call(settings.roll_call);
+    record.set_trust_calls(settings.trust_calls);
+    cluster::set_chores(record, settings.chores);
 }
 
-Task<Result<void>> try_change(cluster::View& view, cluster::Change change) {
+// kVersionMismatch: the view is behind. The settings keep the tickets of all changes, also of those to the map.
+Task<Result<void>> try_change(cluster::View& view, cluster::Change change, proto::Ticket ticket) {
     const std::shared_ptr<metadata::MetadataStore> session = view.session();
     std::size_t apache_bookies = 0;
     if (change.kind == cluster::Change::Kind::kSetLog) {
         MR_CO_TRY(apache_bookies, co_await count_apache_bookies(*session));
     }
-    MR_CO_TRY(const cluster::ClusterState next, cluster::apply_change(view.state(), change, apache_bookies));
-    if (next.map != view.state().map) {
-        MR_CO_TRY_VOID(co_await session->set(std::string{cluster::kMapPath}, encode(next.map), next.map_version));
-    } else if (next.settings != view.state().settings) {
-        MR_CO_TRY_VOID(co_await write_settings(*session, view.state().settings, next.settings));
+    const std::string path{cluster::kSettingsPath};
+    MR_CO_TRY(const metadata::Node node, co_await session->get(path));
+    records::ClusterSettings record;
+    if (!record.ParseFromString(node.value) || record.version() == 0) {
+        co_return Error{ErrorCode::kCorrupt, "the settings of the cluster are damaged"};
     }
+    proto::drop_foreign_tickets(*record.mutable_tickets(), node.stat.changed.number());
+    MR_CO_TRY(const bool is_repeat, proto::is_repeat(record.tickets(), ticket));
+    if (is_repeat) co_return ok();
+    if (cluster::to_settings(record) != view.state().settings)
+        co_return Error{ErrorCode::kVersionMismatch, "the settings have changed"};
+
+    MR_CO_TRY(const cluster::ClusterState next, cluster::apply_change(view.state(), change, apache_bookies));
+    std::vector<metadata::Operation> operations;
+    if (next.map != view.state().map)
+        operations.emplace_back(metadata::Set{std::string{cluster::kMapPath}, encode(next.map), next.map_version});
+    const bool has_new_settings = next.settings != view.state().settings;
+    if (has_new_settings) put_settings(record, next.settings);
+    proto::note_ticket(*record.mutable_tickets(), ticket);
+    if (has_new_settings || ticket != 0)
+        operations.emplace_back(metadata::Set{path, record.SerializeAsString(), node.stat.version});
+    MR_CO_TRY_VOID(co_await session->multi(std::move(operations)));
     co_return ok();
 }
 
@@ -68,7 +76,7 @@ Task<Result<std::string>> change_cluster(Clock& clock, cluster::View* view, std:
     const Deadline deadline = Deadline::after(clock, kChangeTime);
     for (;;) {
         MR_CO_TRY_VOID(co_await view->refresh(deadline));
-        const Result<void> changed = co_await try_change(*view, change);
+        const Result<void> changed = co_await try_change(*view, change, proto::ticket_in(request));
         if (changed) break;
         if (!changed.error().is(ErrorCode::kVersionMismatch)) co_return changed.error();
     }

@@ -14,6 +14,7 @@
 #include "controller/schemas/nodes.h"
 #include "controller/store/buckets.h"
 #include "controller/store/values.h"
+#include "proto/controller/ticket.h"
 #include "proto/records/controller.pb.h"
 
 namespace millrace::controller::schemas {
@@ -125,7 +126,8 @@ struct Registry::Snapshot {
 // Answers a request from one state of the index.
 class Registry::Attempt {
 public:
-    Attempt(Registry& registry, const Request& request) : registry_{registry}, request_{request} {}
+    Attempt(Registry& registry, const Request& request, proto::Ticket ticket)
+        : registry_{registry}, request_{request}, ticket_{ticket} {}
 
     // kVersionMismatch: the index has changed meanwhile.
     Task<Result<Reply>> run() {
@@ -184,7 +186,8 @@ private:
         const std::string path = store::scope_path(request_.scope()).node;
         const Result<metadata::Node> scope = co_await nodes().get(path, metadata::Freshness::kLatest);
         if (!scope && !scope.error().is(ErrorCode::kNotFound)) co_return scope.error();
-        if (!scope || scope->stat.version != store::kLiveScope) {
+        if (!scope || scope->stat.version != store::kLiveScope ||
+            proto::is_after(scope->stat.created.number(), ticket_)) {
             co_return does_not_exist(Missing::Kind::kScope, "'" + request_.scope() + "'");
         }
         MR_CO_TRY(const auto record, store::parsed<records::ScopeRecord>(path, scope->value));
@@ -196,6 +199,7 @@ private:
         if (snapshot_->stat == stat) co_return ok();
         MR_CO_TRY(const metadata::Node node, co_await nodes().get(path_));
         MR_CO_TRY(Index parsed, co_await run_blocking(pool(), [&] { return store::parsed<Index>(path_, node.value); }));
+        proto::drop_foreign_tickets(*parsed.mutable_tickets(), node.stat.changed.number());
         snapshot_ = std::make_shared<const Snapshot>(Snapshot{std::move(parsed), node.stat});
         registry_.indexes_.put(path_, snapshot_, node.value.size() + 1024);
         co_return ok();
@@ -504,14 +508,19 @@ private:
     }
 
     Task<Result<Reply>> commit(std::function<Reply(Index&)> change) {
+        MR_CO_TRY(const bool is_repeat, proto::is_repeat(index().tickets(), ticket_));
         std::string value;
         const Reply reply = co_await run_blocking(pool(), [&] {
             Index changed = index();
             Reply outcome = change(changed);
+            proto::note_ticket(*changed.mutable_tickets(), ticket_);
             value = store::stored(std::move(changed));
             return outcome;
         });
         if (reply.refusal() != 0) co_return reply;
+        // If a repeat could delete or add a version again, its reply would name another one than the first did.
+        if (is_repeat && !reply.versions().empty()) co_return proto::outdated_ticket(Fate::kUnknown);
+        if (is_repeat) co_return reply;
         std::vector<metadata::Operation> operations{
             metadata::Check{store::scope_path(request_.scope()).node, store::kLiveScope}};
         if (snapshot_->stat) {
@@ -533,6 +542,7 @@ private:
 
     Registry& registry_;
     const Request& request_;
+    const proto::Ticket ticket_;
     std::uint64_t nonce_ = 0;    // of the scope
     std::string path_;           // of the index
     KnownMeaning wanted_;        // of the request's schema
@@ -552,6 +562,7 @@ Task<Result<std::string>> Registry::call(std::string_view method, std::string bo
     }
     MR_CO_TRY_VOID(check_internal_name("scope", request.scope()));
     if (const Reply refused = check_form(request); refused.refusal() != 0) co_return refused.SerializeAsString();
+    const proto::Ticket ticket = proto::ticket_of(request);
     request.DiscardUnknownFields();
     const Error busy{ErrorCode::kUnavailable, "the schema registry is busy; try again"};
     if (calls_ == kCallsMax) co_return busy;
@@ -563,7 +574,7 @@ Task<Result<std::string>> Registry::call(std::string_view method, std::string bo
         std::optional<Permits::Permit> turn;
         if (method == schema::kChangeMethod) turn.emplace(co_await changing_.take());
         for (int attempts = 0; attempts < kAttemptsMax; ++attempts) {
-            Attempt attempt{*this, request};
+            Attempt attempt{*this, request, ticket};
             reply = co_await attempt.run();
             if (reply || !reply.error().is(ErrorCode::kVersionMismatch)) break;
             reply = busy;

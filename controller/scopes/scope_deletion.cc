@@ -34,8 +34,9 @@ ScopeDeletion::ScopeDeletion(Runtime runtime, metadata::MetadataStore& metadata,
                 co_return workflow::Jobs::Next{};
             }} {}
 
-Task<Result<void>> ScopeDeletion::remove(std::string scope, Deadline deadline) {
-    const Result<void> marked = co_await mark(scope);
+Task<Result<void>> ScopeDeletion::remove(std::string scope, proto::Ticket ticket, Deadline deadline) {
+    Result<void> marked = co_await mark(scope, ticket);
+    while (!marked && marked.error().is(ErrorCode::kVersionMismatch)) marked = co_await mark(scope, ticket);
     if (marked || overtaken(marked.error())) co_return co_await jobs_.finish(scope, deadline);
     if (marked.error().fate() == Fate::kUnknown) jobs_.start(scope);
     co_return marked;
@@ -48,13 +49,15 @@ Task<Result<void>> ScopeDeletion::resume() {
     co_return ok();
 }
 
-Task<Result<void>> ScopeDeletion::mark(std::string scope) {
+Task<Result<void>> ScopeDeletion::mark(std::string scope, proto::Ticket ticket) {
     const std::string path = store::scope_path(scope).node;
     const store::BucketedPath intent = store::deleting_scope_path(scope);
-    MR_CO_TRY(const metadata::Node node, co_await nodes_.get(path, metadata::Freshness::kLatest));
+    MR_CO_TRY(const metadata::Check same, co_await store::same_scope(nodes_, scope, ticket));
+    MR_CO_TRY(const metadata::Node node, co_await nodes_.get(path));
+    if (node.stat.version != store::kLiveScope) co_return ok();
     MR_CO_TRY_VOID(co_await store::make_buckets(nodes_, {std::string{store::kDeletingScopes}, intent.bucket},
                                                 Purpose::kMakesRoom));
-    std::vector<metadata::Operation> operations{metadata::Set{path, node.value, store::kLiveScope},
+    std::vector<metadata::Operation> operations{same, metadata::Set{path, node.value, store::kLiveScope},
                                                 metadata::Create{intent.node, ""}};
     MR_CO_TRY_VOID(co_await nodes_.multi(std::move(operations), Purpose::kMakesRoom));
     MR_LOG_INFO("scope is being deleted with its contents", {"scope", scope});
@@ -86,7 +89,8 @@ Task<Result<void>> ScopeDeletion::empty_and_remove(std::string scope) {
 
     const std::string path = store::scope_path(scope).node;
     MR_CO_TRY(const auto buckets, co_await nodes_.children(path, metadata::Freshness::kLatest));
-    std::vector<metadata::Operation> operations{metadata::Remove{store::deleting_scope_path(scope).node}};
+    MR_CO_TRY(const metadata::Set removal, co_await store::note_removal(nodes_, {scope, ""}));
+    std::vector<metadata::Operation> operations{removal, metadata::Remove{store::deleting_scope_path(scope).node}};
     for (const std::string& bucket : buckets) operations.emplace_back(metadata::Remove{path + "/" + bucket});
     operations.emplace_back(metadata::Remove{path});
     MR_CO_TRY_VOID(co_await nodes_.multi(std::move(operations), Purpose::kMakesRoom));

@@ -15,8 +15,8 @@ public:
     ScopeDeletion(Runtime runtime, metadata::MetadataStore& metadata, store::StreamStore& streams,
                   workflow::Engine& engine, TableStore& tables, Lifecycle& lifecycle);
 
-    // Succeeds if the scope does not exist.
-    Task<Result<void>> remove(std::string scope, Deadline deadline);
+    // Succeeds if the scope does not exist, or is newer than the ticket.
+    Task<Result<void>> remove(std::string scope, proto::Ticket ticket, Deadline deadline);
 
     // Its second argument fails if the scope is no longer marked.
     using RemoveBookmarks = std::function<Task<Result<void>>(std::string scope, std::function<Task<Result<void>>()>)>;
@@ -30,7 +30,7 @@ public:
 private:
     using RemoveOne = Task<Result<void>> (ScopeDeletion::*)(StreamName);
 
-    Task<Result<void>> mark(std::string scope);
+    Task<Result<void>> mark(std::string scope, proto::Ticket ticket);
     Task<Result<bool>> is_marked(std::string scope);
     Task<Result<void>> confirm_mark(std::string scope);
     Task<Result<void>> empty_and_remove(std::string scope);

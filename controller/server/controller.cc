@@ -107,6 +107,7 @@ public:
             return answer_safe_time(runtime_, rpc, other_controllers(), retention_.age_clock(), std::move(call.body));
         });
         add("/millrace.Cluster/resumeRetention", [this](rpc::Request) { return resume_retention(); });
+        add(proto::kTicketMethod, [this](rpc::Request) { return new_ticket(); });
         add(kChangesMethod, [this](rpc::Request call) { return answer_changes(change_log_, std::move(call.body)); });
         add(cluster::kChangeMethod, [this](rpc::Request call) { return change(std::move(call.body)); });
         add(cluster::kReportLoadMethod, [this](rpc::Request call) { return take_report(std::move(call.body)); });
@@ -220,6 +221,11 @@ private:
                         Leader::Duties{.elected = [] {}, .adopt_workflows = [this] { return resume(); }});
     }
 
+    Task<Result<std::string>> new_ticket() {
+        MR_CO_TRY(const proto::Ticket ticket, co_await store_.new_ticket());
+        co_return ticket == 0 ? std::string{} : proto::ticket_reply(ticket);
+    }
+
     Task<Result<std::string>> resume_retention() {
         MR_CO_TRY_VOID(co_await hold_.release());
         co_return std::string{};
@@ -239,6 +245,9 @@ private:
         const std::optional<cluster::Chore> chore = chore_of(asked);
         if (!chore || options_.chores == nullptr)
             co_return co_await change_cluster(runtime_.clock, options_.cluster.value_or(ClusterRole{}).view, body);
+        MR_CO_TRY(const bool is_repeat, proto::is_repeat(chore_tickets_, proto::ticket_in(body)));
+        if (is_repeat) co_return co_await status();
+        proto::note_ticket(chore_tickets_, proto::ticket_in(body));
         cluster::ByChore<std::uint64_t> requests = options_.chores->requests();
         ++requests[*chore];
         options_.chores->follow(requests);
@@ -308,6 +317,7 @@ private:
     tables::TableService tables_{runtime_, change_log_, store_, *stores_.segments, engine_};
     workflow::Tidying tidying_{runtime_, store_, engine_.shedding(), *share_};
     schemas::Registry registry_{runtime_, change_log_};
+    proto::Tickets chore_tickets_;  // of a standalone server, which also keeps the requests only in memory
     std::optional<Leader> leader_;
     std::unique_ptr<rpc::Server> server_;
     bool calls_ended_ = false;

@@ -189,7 +189,7 @@ Task<Result<records::Copy>> Service::create_copy(CopyRequest request) {
     MR_CO_TRY(const StreamName name, copy_name(request));
     MR_CO_TRY_VOID(check_user_name("stream", name.stream));
     MR_CO_TRY(records::ConfigRecord config, given_config(request));
-    StreamRecord record = new_stream(std::move(config));
+    StreamRecord record = new_stream(std::move(config), proto::ticket_of(request));
     MR_CO_TRY_VOID(store::mark_as_copy(record, request.source()));
     MR_CO_TRY(const stream::Epoch origin, given_epoch(name, 0, request.origin(), record.created_ms()));
     MR_CO_TRY(const stream::Epoch first, given_epoch(name, request.epoch(), request.segments(), record.created_ms()));
@@ -243,8 +243,9 @@ Task<Result<records::Copy>> Service::change_copy(CopyRequest request) {
             co_return Error{ErrorCode::kNotFound, "the copy '" + name.to_string() + "' was deleted"};
         if (busy(stream->record)) co_return Decision::wait();
         StreamRecord now = stream->record;
-        bool changes = now.has_copy();
-        if (has_reached_source_head(now)) {
+        const bool reaches_head = has_reached_source_head(now);
+        bool changes = reaches_head || (now.has_copy() && !has_change_of(now, request));
+        if (reaches_head) {
             const auto shared = std::make_shared<const store::StoredStream>(*stream);
             MR_CO_TRY(const stream::Cut head, co_await store::accepted_cut(store_, name, shared, now.head()));
             const Result<stream::Cut> wanted = co_await store::find_cut(store_, name, shared, now.copy().head());
@@ -259,15 +260,17 @@ Task<Result<records::Copy>> Service::change_copy(CopyRequest request) {
         }
         if (!changes) {
             MR_CO_TRY(reply, co_await copy_reply(store_, name, *stream));
-            co_return Decision::done();
+            co_return Decision::unchanged();
         }
-        if (busy(now)) co_return Decision{.record = std::move(now), .waits = true, .repeats = true};
+        Decision next{.waits = busy(now), .repeats = true, .is_the_change = !reaches_head};
+        next.record = std::move(now);
+        if (next.waits) co_return next;
+        next.intent = Intent::kAsItIs;
         // Two mirrors that note different ages must not undo each other in turns.
-        const auto forget_ages = [&] { request.clear_ages(); };
-        co_return Decision{
-            .record = std::move(now), .intent = Intent::kAsItIs, .on_stored = forget_ages, .repeats = true};
+        next.on_stored = [&] { request.clear_ages(); };
+        co_return next;
     };
-    MR_CO_TRY_VOID(co_await change_stream(name, deadline, decide));
+    MR_CO_TRY_VOID(co_await change_stream(name, Once::resuming(request), deadline, decide));
     co_return reply;
 }
 

@@ -98,10 +98,11 @@ Task<Result<pb::UpdateStreamStatus>> Service::truncate_stream(pb::StreamCut requ
     records::TopicRequest::Cut given;
     *given.mutable_segments() = wanted.segments();
     *given.mutable_positions() = wanted.offsets();
-    co_return co_await truncate_at(*name, std::move(given));
+    co_return co_await truncate_at(*name, proto::ticket_of(request), std::move(given));
 }
 
-Task<Result<pb::UpdateStreamStatus>> Service::truncate_at(StreamName name, records::TopicRequest::Cut given) {
+Task<Result<pb::UpdateStreamStatus>> Service::truncate_at(StreamName name, proto::Ticket ticket,
+                                                          records::TopicRequest::Cut given) {
     pb::UpdateStreamStatus reply;
     const auto answer = [&reply](pb::UpdateStreamStatus::Status status) {
         reply.set_status(status);
@@ -163,7 +164,7 @@ Task<Result<pb::UpdateStreamStatus>> Service::truncate_at(StreamName name, recor
         complete = precedes_all ? ok() : in_topic.check_complete();
         co_return Decision::run(std::move(now));
     };
-    MR_CO_TRY(const bool changed, co_await change_stream(name, deadline, decide));
+    MR_CO_TRY(const bool changed, co_await change_stream(name, {ticket}, deadline, decide));
     if (!changed) co_return reply;
     MR_LOG_INFO("stream truncated", {"stream", name.to_string()});
     MR_CO_TRY_VOID(complete);

@@ -11,6 +11,7 @@
 
 #include "controller/service/protocol.h"
 #include "controller/store/stream_store.h"
+#include "proto/controller/ticket.h"
 
 namespace millrace::controller::service {
 
@@ -33,8 +34,12 @@ struct Decision {
     bool waits = false;           // for the stream's workflow
     bool repeats = false;         // loads the stream and decides again
     std::optional<Error> lost{};  // the race that makes it repeat
+    bool is_the_change = true;    // false if the record only clears the way for what the caller has asked
+    bool is_in_force = false;     // the caller's change succeeds without a write
 
     static Decision done() { return {}; }
+    // For a change that a later one can undo. The stream notes the ticket, so that a late request does not undo that.
+    static Decision unchanged() { return {.is_in_force = true}; }
     static Decision again() { return {.repeats = true}; }
     // A stream runs one change at a time. The running one may come from an earlier attempt of the same call.
     static Decision wait() { return {.waits = true, .repeats = true}; }
@@ -49,6 +54,24 @@ struct Decision {
 
 // The argument's only error is kNotFound.
 using Decide = std::function<Task<Result<Decision>>(const Result<store::StoredStream>&)>;
+
+// What Service::change_stream() needs to carry a request out at most once, and only on the stream that its caller saw.
+struct Once {
+    proto::Ticket ticket = 0;
+    // Fills in the reply if the stream has the change already. The default reply of Pravega's calls means success.
+    std::function<void(const StreamRecord&)> answer_repeat{};
+    // `Decide` recognizes the call's earlier steps itself, so it also gets a repeat.
+    bool resumes = false;
+
+    static Once of(const google::protobuf::Message& request) { return {proto::ticket_of(request)}; }
+    static Once resuming(const google::protobuf::Message& request) {
+        return {.ticket = proto::ticket_of(request), .resumes = true};
+    }
+};
+
+inline bool has_change_of(const StreamRecord& record, const google::protobuf::Message& request) {
+    return std::ranges::count(record.tickets(), proto::ticket_of(request)) > 0;
+}
 
 inline Error gave_up(const StreamName& name, const std::optional<Error>& last) {
     std::string detail = "stream '" + name.to_string() + "' could not be changed";

@@ -23,7 +23,7 @@ Task<Result<store::StoredStream>> Service::existing(StreamName name) {
 Task<Result<void>> Service::make_marks(StreamName name, StreamName marked) {
     records::ConfigRecord config;
     config.set_min_segments(1);
-    const StreamRecord record = new_stream(config);
+    const StreamRecord record = new_stream(config, 0);
     const Decide decide = [&](const Result<store::StoredStream>& owner) -> Task<Result<Decision>> {
         // A deletion checks for the watermark stream only once, so it must not be created after the deletion has begun.
         if (!owner || owner->record.has_remove())
@@ -32,7 +32,7 @@ Task<Result<void>> Service::make_marks(StreamName name, StreamName marked) {
         if (made || made.error().is(ErrorCode::kAlreadyExists)) co_return Decision::done();
         co_return Decision::after(made.error());
     };
-    MR_CO_TRY_VOID(co_await change_stream(marked, workflow_deadline(), decide));
+    MR_CO_TRY_VOID(co_await change_stream(marked, {}, workflow_deadline(), decide));
     co_return ok();
 }
 

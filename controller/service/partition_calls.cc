@@ -148,7 +148,7 @@ Task<Result<records::Topic>> Service::partition_topic(records::TopicRequest requ
     };
     // Each roll takes three attempts: the change that makes way, the pause, and the wait for the roll.
     constexpr int kAttempts = kStreamAttempts + 3 * (workflow::kTransactionsWait / kPauseForRoll);
-    MR_CO_TRY_VOID(co_await change_stream(name, deadline, decide, kAttempts));
+    MR_CO_TRY_VOID(co_await change_stream(name, Once::resuming(request), deadline, decide, kAttempts));
     co_return reply;
 }
 
@@ -241,7 +241,8 @@ Task<Result<records::Topic>> Service::truncate_topic(records::TopicRequest reque
         MR_CO_TRY_VOID(store::check_truncatable(stream->record));
         if (busy(stream->record)) co_return Decision::wait();
         if (request.has_cut()) {
-            MR_CO_TRY(const pb::UpdateStreamStatus done, co_await truncate_at(name, request.cut()));
+            MR_CO_TRY(const pb::UpdateStreamStatus done,
+                      co_await truncate_at(name, proto::ticket_of(request), request.cut()));
             reply = to_topic(stream->record);
             if (done.status() == pb::UpdateStreamStatus::SUCCESS) co_return Decision::done();
             co_return Error{
@@ -253,7 +254,7 @@ Task<Result<records::Topic>> Service::truncate_topic(records::TopicRequest reque
         reply = to_topic(now);
         co_return now.has_truncate() ? Decision::run(std::move(now)) : Decision::done();
     };
-    MR_CO_TRY(const bool changed, co_await change_stream(name, deadline, decide));
+    MR_CO_TRY(const bool changed, co_await change_stream(name, once_for_topic(request, reply), deadline, decide));
     if (changed) MR_LOG_INFO("stream truncated", {"stream", name.to_string()});
     co_return reply;
 }

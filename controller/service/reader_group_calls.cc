@@ -135,7 +135,7 @@ Task<Result<pb::CreateReaderGroupResponse>> Service::create_reader_group(pb::Rea
     records::ConfigRecord state_config;
     state_config.set_min_segments(1);
     state_config.set_rollover_bytes(kStateRolloverBytes);
-    const StreamRecord new_state = new_stream(state_config);
+    const StreamRecord new_state = new_stream(state_config, proto::ticket_of(request));
     const StreamName state_name = stream::state_of(name);
 
     const Deadline deadline = workflow_deadline();
@@ -154,6 +154,8 @@ Task<Result<pb::CreateReaderGroupResponse>> Service::create_reader_group(pb::Rea
             reply.set_status(pb::CreateReaderGroupResponse::SUCCESS);
             co_return reply;
         }
+        if (state && proto::is_after(state->created.number(), proto::ticket_of(request)))
+            co_return proto::outdated_ticket(Fate::kUnknown);
         // A state stream without a group belongs to the readers of an old client, and not to whoever adopts it.
         record.set_owner(!state && store_.allows(feature::kOwners) ? proto::group_owner(request).value_or("") : "");
         const Result<void> made = state ? co_await store_.adopt_reader_group(name, record, std::move(*state))
@@ -259,7 +261,9 @@ Task<Result<pb::DeleteReaderGroupStatus>> Service::delete_reader_group(pb::Reade
     const Decide decide = [&](const Result<store::StoredStream>& state) -> Task<Result<Decision>> {
         Result<store::StoredReaderGroup> group = co_await store_.reader_group(name);
         if (!group && !group.error().is(ErrorCode::kNotFound)) co_return std::move(group).error();
-        if (!group || group->record.id() != *id) {
+        // A mirror gives a group's copy the id of its source, so the id alone does not exclude a later group.
+        if (!group || group->record.id() != *id ||
+            proto::is_after(group->created.number(), proto::ticket_of(request))) {
             co_return answer(begun ? pb::DeleteReaderGroupStatus::SUCCESS : pb::DeleteReaderGroupStatus::RG_NOT_FOUND);
         }
         if (!state) {
@@ -282,7 +286,7 @@ Task<Result<pb::DeleteReaderGroupStatus>> Service::delete_reader_group(pb::Reade
         now.mutable_remove()->set_with_reader_group(true);
         co_return Decision{.record = std::move(now), .intent = intent, .on_stored = note, .repeats = true};
     };
-    MR_CO_TRY_VOID(co_await change_stream(state_name, workflow_deadline(), decide));
+    MR_CO_TRY_VOID(co_await change_stream(state_name, Once::resuming(request), workflow_deadline(), decide));
     co_return reply;
 }
 

@@ -63,6 +63,12 @@ Task<Result<pb::ScaleResponse>> Service::scale(pb::ScaleRequest request) {
         if (!stream) co_return stream.error();
         const StreamRecord& record = stream->record;
         const auto epoch = static_cast<std::int32_t>(record.current().epoch());
+        // The stream leaves the epoch of the youngest sealed segment no later than this scale ends.
+        if (has_change_of(record, request) && !wanted.sealed.empty()) {
+            const bool runs = record.has_scale() && *record.tickets().rbegin() == proto::ticket_of(request);
+            const SegmentId youngest{std::ranges::max(request.sealedsegments())};
+            co_return started(runs ? epoch : youngest.epoch().number(), {});
+        }
         if (record.has_copy()) co_return refused(pb::ScaleResponse::FAILURE, epoch, kIsACopy);
         bool rolls = false;
         if (record.has_scale() && engine_.participant() != nullptr) {
@@ -107,7 +113,7 @@ Task<Result<pb::ScaleResponse>> Service::scale(pb::ScaleRequest request) {
         };
         co_return Decision{.record = std::move(now), .on_stored = start};
     };
-    MR_CO_TRY_VOID(co_await change_stream(name, workflow_deadline(), decide));
+    MR_CO_TRY_VOID(co_await change_stream(name, Once::resuming(request), workflow_deadline(), decide));
     co_return reply;
 }
 

@@ -35,7 +35,7 @@ Task<Result<pb::CreateScopeStatus>> Service::create_scope(pb::ScopeInfo request)
     record.set_nonce(runtime_.random.next());
     const std::uint64_t id = proto::create_id(request);
     record.set_request(id);
-    const Result<void> created = co_await store_.create_scope(request.scope(), record);
+    const Result<void> created = co_await store_.create_scope(request.scope(), record, proto::ticket_of(request));
     if (!created && !created.error().is(ErrorCode::kAlreadyExists)) co_return created.error();
     bool is_own = created.ok();
     if (!created && id != 0) {
@@ -54,7 +54,7 @@ Task<Result<pb::DeleteScopeStatus>> Service::delete_scope(pb::ScopeInfo request)
         reply.set_status(pb::DeleteScopeStatus::SCOPE_NOT_FOUND);
         co_return reply;
     }
-    const Result<void> deleted = co_await store_.delete_scope(request.scope());
+    const Result<void> deleted = co_await store_.delete_scope(request.scope(), proto::ticket_of(request));
     if (deleted) {
         MR_LOG_INFO("scope deleted", {"scope", request.scope()});
         reply.set_status(pb::DeleteScopeStatus::SUCCESS);

@@ -119,16 +119,19 @@ private:
     // These two return the record with the intent. A truncation that would change nothing has none.
     Task<Result<records::StreamRecord>> plan_partitions(StreamName name, store::StoredStream stream,
                                                         const records::TopicRequest& request, Deadline deadline);
-    Task<Result<pb::UpdateStreamStatus>> truncate_at(StreamName name, records::TopicRequest_Cut given);
+    Task<Result<pb::UpdateStreamStatus>> truncate_at(StreamName name, proto::Ticket ticket,
+                                                     records::TopicRequest_Cut given);
     Task<Result<records::Topic>> describe_cut(StreamName name, store::StoredStream stream,
                                               records::TopicRequest_Cut given);
     Task<Result<records::StreamRecord>> plan_truncation(StreamName name, store::StoredStream stream,
                                                         const records::TopicRequest& request, Deadline deadline);
-    records::StreamRecord new_stream(records::ConfigRecord config);
+    records::StreamRecord new_stream(records::ConfigRecord config, proto::Ticket ticket);
     // Every call that changes an existing stream does so here. Loads the stream, and does what `decide` returns, until
     // a decision ends the call. After a lost race it decides again. Returns whether the last decision stored a record.
-    // Errors: those of `decide`; kUnavailable if the attempts run out.
-    Task<Result<bool>> change_stream(StreamName name, Deadline deadline, Decide decide, int attempts = kStreamAttempts);
+    // A stream that is newer than the ticket counts as missing.
+    // Errors: those of `decide`; proto::outdated_ticket(); kUnavailable if the attempts run out.
+    Task<Result<bool>> change_stream(StreamName name, Once once, Deadline deadline, Decide decide,
+                                     int attempts = kStreamAttempts);
     // Whether every segment reaches its offset in the cut. Fails if the lengths are unavailable.
     Task<Result<bool>> has_bytes_before(StreamName name, stream::Cut cut, Deadline deadline);
 

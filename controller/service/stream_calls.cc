@@ -17,8 +17,9 @@ namespace millrace::controller::service {
 
 // ---- Create ----
 
-StreamRecord Service::new_stream(records::ConfigRecord config) {
+StreamRecord Service::new_stream(records::ConfigRecord config, proto::Ticket ticket) {
     StreamRecord record;
+    proto::note_ticket(*record.mutable_tickets(), ticket);
     record.set_state(StreamRecord::CREATING);
     record.set_created_ms(now_ms());
     record.set_nonce(runtime_.random.next());
@@ -42,7 +43,7 @@ Task<Result<pb::CreateStreamStatus>> Service::create_stream(pb::StreamConfig req
     }
 
     const Deadline deadline = workflow_deadline();
-    StreamRecord record = new_stream(config);
+    StreamRecord record = new_stream(config, proto::ticket_of(request));
     const std::uint64_t id = proto::create_id(request);
     record.set_request(id);
 
@@ -120,7 +121,7 @@ Task<Result<pb::UpdateStreamStatus>> Service::update_stream(pb::StreamConfig req
                                                 : !is_in_force(name, record.config(), expected);
         if (conflicts && !same) co_return answer(pb::UpdateStreamStatus::FAILURE);
         if (busy(record)) co_return Decision::wait();
-        if (same) co_return answer(pb::UpdateStreamStatus::SUCCESS);
+        if (same) co_return Decision::unchanged();
         StreamRecord now = record;
         if (record.has_topic()) MR_CO_TRY_VOID(store::change_config(now, config));
         *now.mutable_config() = config;
@@ -144,7 +145,7 @@ Task<Result<pb::UpdateStreamStatus>> Service::update_stream(pb::StreamConfig req
         now.mutable_update()->set_new_settings(store::stores_must_learn(record, now));
         co_return Decision::run(std::move(now));
     };
-    MR_CO_TRY(const bool changed, co_await change_stream(name, workflow_deadline(), decide));
+    MR_CO_TRY(const bool changed, co_await change_stream(name, Once::of(request), workflow_deadline(), decide));
     if (changed) MR_LOG_INFO("stream updated", {"stream", name.to_string()});
     co_return reply;
 }
@@ -173,7 +174,7 @@ Task<Result<pb::UpdateStreamStatus>> Service::seal_stream(pb::StreamInfo request
         now.mutable_seal();
         co_return Decision::run(std::move(now));
     };
-    MR_CO_TRY(const bool changed, co_await change_stream(name, workflow_deadline(), decide));
+    MR_CO_TRY(const bool changed, co_await change_stream(name, Once::of(request), workflow_deadline(), decide));
     if (changed) MR_LOG_INFO("stream sealed", {"stream", name.to_string()});
     co_return reply;
 }
@@ -220,7 +221,7 @@ Task<Result<pb::DeleteStreamStatus>> Service::delete_stream(pb::StreamInfo reque
         co_return Decision{
             .record = std::move(now), .intent = intent, .on_stored = note, .waits = true, .repeats = true};
     };
-    MR_CO_TRY_VOID(co_await change_stream(name, workflow_deadline(), decide));
+    MR_CO_TRY_VOID(co_await change_stream(name, Once::resuming(request), workflow_deadline(), decide));
     co_return reply;
 }
 

@@ -96,7 +96,7 @@ Task<Result<pb::UpdateSubscriberStatus>> Service::update_subscriber_stream_cut(p
         if (updated) co_return answer(Status::SUCCESS);
         co_return Decision::after(updated.error());
     };
-    MR_CO_TRY_VOID(co_await change_stream(name, workflow_deadline(), decide));
+    MR_CO_TRY_VOID(co_await change_stream(name, {}, workflow_deadline(), decide));
     co_return reply;
 }
 

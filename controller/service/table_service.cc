@@ -39,7 +39,8 @@ Task<Result<pb::CreateKeyValueTableStatus>> TableService::create(pb::KeyValueTab
     config.set_rollover_bytes(request.rolloversizebytes());
     config.set_request(proto::create_id(request));
     MR_CO_TRY_VOID(check_config(config));
-    const Result<bool> created = co_await lifecycle_.create({request.scope(), request.kvtname()}, config, deadline());
+    const Result<bool> created =
+        co_await lifecycle_.create({request.scope(), request.kvtname()}, config, proto::ticket_of(request), deadline());
     if (created) co_return with_status<Reply>(*created ? Reply::SUCCESS : Reply::TABLE_EXISTS);
     if (created.error().is(ErrorCode::kNotFound)) co_return with_status<Reply>(Reply::SCOPE_NOT_FOUND);
     co_return created.error();
@@ -95,14 +96,15 @@ Task<Result<pb::DeleteKVTableStatus>> TableService::remove(pb::KeyValueTableInfo
     if (!can_exist(request)) co_return with_status<Reply>(Reply::TABLE_NOT_FOUND);
     // Unlike find(), this does not wait: a user must be able to delete a table whose creation is stuck.
     MR_CO_TRY(const auto table, co_await store_.load({request.scope(), request.kvtname()}));
-    if (!table) co_return with_status<Reply>(Reply::TABLE_NOT_FOUND);
+    if (!table || proto::is_after(table->created.number(), proto::ticket_of(request)))
+        co_return with_status<Reply>(Reply::TABLE_NOT_FOUND);
     MR_CO_TRY_VOID(co_await lifecycle_.remove(*table, deadline()));
     co_return with_status<Reply>(Reply::SUCCESS);
 }
 
 Task<Result<pb::DeleteScopeStatus>> TableService::delete_scope_recursive(pb::ScopeInfo request) {
     if (check_internal_name("scope", request.scope())) {
-        MR_CO_TRY_VOID(co_await scopes_.remove(request.scope(), deadline()));
+        MR_CO_TRY_VOID(co_await scopes_.remove(request.scope(), proto::ticket_of(request), deadline()));
     }
     co_return with_status<pb::DeleteScopeStatus>(pb::DeleteScopeStatus::SUCCESS);
 }

@@ -220,10 +220,14 @@ records::Topic to_topic(const StreamRecord& record) {
     return topic;
 }
 
+Once once_for_topic(const TopicRequest& request, records::Topic& reply) {
+    return {proto::ticket_of(request), [&reply](const StreamRecord& record) { reply = to_topic(record); }};
+}
+
 Task<Result<records::Topic>> Service::create_topic(TopicRequest request) {
     MR_CO_TRY(const StreamName name, stream_in(request));
     request.clear_by_stream();
-    StreamRecord record = new_stream({});
+    StreamRecord record = new_stream({}, proto::ticket_of(request));
     records::TopicRecord& topic = *record.mutable_topic();
     topic.set_version(store::kTopicVersion);
     topic.set_name(request.topic());
@@ -272,7 +276,7 @@ Task<Result<records::Topic>> Service::create_topic(TopicRequest request) {
         if (error.is(ErrorCode::kAlreadyExists)) co_return Decision{.repeats = true, .lost = error};
         co_return Decision::after(error);
     };
-    MR_CO_TRY_VOID(co_await change_stream(name, workflow_deadline(), decide));
+    MR_CO_TRY_VOID(co_await change_stream(name, {}, workflow_deadline(), decide));
     co_return reply;
 }
 
@@ -362,12 +366,13 @@ Task<Result<records::Topic>> Service::change_topic(TopicRequest request) {
         reply = to_topic(now);
         if (request.validate_only()) co_return Decision::done();
         if (busy(stream->record)) co_return Decision::wait();
-        if (!store::changes_topic(stream->record, now)) co_return Decision::done();
+        if (!store::changes_topic(stream->record, now)) co_return Decision::unchanged();
         now.set_state(StreamRecord::UPDATING);
         now.mutable_update()->set_new_settings(store::stores_must_learn(stream->record, now));
         co_return Decision::run(std::move(now));
     };
-    MR_CO_TRY(const bool changed, co_await change_stream(name, workflow_deadline(), decide));
+    MR_CO_TRY(const bool changed,
+              co_await change_stream(name, once_for_topic(request, reply), workflow_deadline(), decide));
     if (changed) MR_LOG_INFO("topic's settings changed", {"stream", name.to_string()});
     co_return reply;
 }
@@ -396,7 +401,7 @@ Task<Result<records::Topic>> Service::delete_topic(TopicRequest request) {
         }
         co_return Decision::run(std::move(now));
     };
-    MR_CO_TRY_VOID(co_await change_stream(name, workflow_deadline(), decide));
+    MR_CO_TRY_VOID(co_await change_stream(name, once_for_topic(request, reply), workflow_deadline(), decide));
     MR_LOG_INFO("topic deleted", {"stream", name.to_string()});
     co_return reply;
 }

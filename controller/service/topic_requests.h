@@ -5,6 +5,7 @@
 
 #include "common/base/result.h"
 #include "common/model/segment_name.h"
+#include "controller/service/decisions.h"
 #include "controller/store/stream_store.h"
 #include "proto/records/controller.pb.h"
 #include "proto/records/topic_calls.pb.h"
@@ -23,5 +24,7 @@ records::Topic to_topic(const records::StreamRecord& record);
 
 // A TopicRouting, which is empty for most streams.
 std::string serialized_routing(const records::StreamRecord& record);
+// A repeat gets the topic as it is.
+Once once_for_topic(const records::TopicRequest& request, records::Topic& reply);
 
 }  // namespace millrace::controller::service

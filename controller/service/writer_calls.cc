@@ -51,6 +51,15 @@ Task<Result<pb::TimestampResponse>> Service::note_timestamp(pb::TimestampFromWri
     for (int attempt = 0; attempt < kStreamAttempts; ++attempt) {
         MR_CO_TRY(store::StoredWriter writer, co_await store_.writer(name, request.writer()));
         if (!writer.version || writer.record.stream() != note.stream()) {
+            // A late note for a deleted stream of this name has lower segment numbers than this stream.
+            MR_CO_TRY(const auto origin, co_await store_.epoch_record(name, stream, 0));
+            const auto is_older = [&origin](std::int64_t id) {
+                return std::ranges::all_of(origin->segments(), [id](const records::SegmentRecord& one) {
+                    return std::cmp_less(SegmentId{id}.number(), one.number());
+                });
+            };
+            if (std::ranges::any_of(note.position().segments(), is_older))
+                co_return answer(pb::TimestampResponse::INVALID_POSITION);
             MR_CO_TRY_VOID(co_await existing(*marks));
         } else if (note.time() < writer.record.time()) {
             co_return answer(pb::TimestampResponse::INVALID_TIME);
@@ -74,11 +83,16 @@ Task<Result<pb::RemoveWriterResponse>> Service::remove_writer(pb::RemoveWriterRe
     MR_CO_TRY(const StreamName name, to_name(request.stream()));
     const Result<store::StoredStream> stream = co_await store_.load(name);
     if (!stream && !stream.error().is(ErrorCode::kNotFound)) co_return stream.error();
-    if (!stream) co_return answer(pb::RemoveWriterResponse::STREAM_DOES_NOT_EXIST);
+    const proto::Ticket ticket = proto::ticket_of(request);
+    if (!stream || proto::is_after(stream->created.number(), ticket))
+        co_return answer(pb::RemoveWriterResponse::STREAM_DOES_NOT_EXIST);
     for (int attempt = 0; attempt < kStreamAttempts; ++attempt) {
         MR_CO_TRY(store::StoredWriter writer, co_await store_.writer(name, request.writer()));
         if (!writer.version || writer.record.stream() != stream->record.nonce())
             co_return answer(pb::RemoveWriterResponse::UNKNOWN_WRITER);
+        // A writer of the same id has noted a time since, and watermarks must wait for it.
+        if (!writer.record.removed() && proto::is_after(writer.changed.number(), ticket))
+            co_return proto::outdated_ticket(Fate::kUnknown);
         writer.record.set_removed(true);
         MR_CO_TRY(const bool stored, co_await store_.put_writer(name, std::move(writer)));
         if (stored) co_return answer(pb::RemoveWriterResponse::SUCCESS);

@@ -60,7 +60,8 @@ Task<Result<std::optional<StoredBookmark>>> BookmarkStore::load(BookmarkKey key)
     if (!node && node.error().is(ErrorCode::kNotFound)) co_return std::nullopt;
     if (!node) co_return node.error();
     MR_CO_TRY(records::BookmarkRecord record, parsed<records::BookmarkRecord>(path, node->value));
-    co_return std::optional{StoredBookmark{std::move(key), std::move(record), node->stat.version}};
+    proto::drop_foreign_tickets(*record.mutable_tickets(), node->stat.changed.number());
+    co_return std::optional{StoredBookmark{std::move(key), std::move(record), node->stat.version, node->stat.created}};
 }
 
 Task<Result<std::vector<BookmarkKey>>> BookmarkStore::keys(std::string scope) {
@@ -76,9 +77,12 @@ Task<Result<std::vector<BookmarkKey>>> BookmarkStore::keys(std::string scope) {
 
 Task<Result<void>> BookmarkStore::create(BookmarkKey key, records::BookmarkRecord record) {
     const Error no_scope{ErrorCode::kNotFound, "no scope '" + key.scope + "'"};
-    const std::vector<metadata::Operation> operations{
-        metadata::Check{scope_path(key.scope).node, kLiveScope}, metadata::Create{bookmark_path(key), stored(record)},
-        metadata::Create{bookmark_nonce_path(key, record.current().nonce()), ""}};
+    const proto::Ticket ticket = record.tickets().empty() ? 0 : record.tickets(0);
+    MR_CO_TRY(Operations operations,
+              co_await creation_checks(nodes_, {key.scope, key.name}, bookmark_path(key), ticket));
+    operations.emplace_back(metadata::Check{scope_path(key.scope).node, kLiveScope});
+    operations.emplace_back(metadata::Create{bookmark_path(key), stored(record)});
+    operations.emplace_back(metadata::Create{bookmark_nonce_path(key, record.current().nonce()), ""});
     Result<metadata::ChangeId> made = co_await nodes_.multi(operations);
     if (!made && made.error().is(ErrorCode::kNotFound)) {
         const Result<void> parent = co_await make_buckets(nodes_, {bookmarks_path(key.scope)}, Purpose::kOrdinary);
@@ -87,7 +91,11 @@ Task<Result<void>> BookmarkStore::create(BookmarkKey key, records::BookmarkRecor
     }
     if (made) co_return ok();
     const Error& error = made.error();
-    if (error.is(ErrorCode::kNotFound) || error.is(ErrorCode::kVersionMismatch)) co_return no_scope;
+    if (error.is(ErrorCode::kNotFound)) co_return no_scope;
+    if (error.is(ErrorCode::kVersionMismatch)) {
+        MR_CO_TRY(const auto scope, co_await nodes_.stat(scope_path(key.scope).node, metadata::Freshness::kLatest));
+        co_return scope && scope->version == kLiveScope ? error : no_scope;
+    }
     if (error.is(ErrorCode::kAlreadyExists)) co_return Error{ErrorCode::kVersionMismatch, error.detail()};
     if (!error.is(ErrorCode::kTooLarge)) co_return error;
     co_return Error{ErrorCode::kFailedPrecondition,
@@ -115,8 +123,14 @@ Task<Result<void>> BookmarkStore::save(StoredBookmark bookmark) {
 }
 
 Task<Result<void>> BookmarkStore::remove(StoredBookmark bookmark) {
-    return write({metadata::Remove{same_bookmark(bookmark).path},
-                  metadata::Remove{bookmark_path(bookmark.key), bookmark.version}});
+    Operations operations{metadata::Remove{same_bookmark(bookmark).path},
+                          metadata::Remove{bookmark_path(bookmark.key), bookmark.version}};
+    // No reader uses the name of an earlier one.
+    if (!bookmark.record.has_reader()) {
+        MR_CO_TRY(metadata::Set removal, co_await note_removal(nodes_, {bookmark.key.scope, bookmark.key.name}));
+        operations.emplace_back(std::move(removal));
+    }
+    co_return co_await write(std::move(operations));
 }
 
 Task<Result<void>> BookmarkStore::confirm(BookmarkKey key, std::optional<StoredBookmark> loaded) {

@@ -6,6 +6,7 @@
 #pragma once
 
 #include "controller/store/stream_store.h"
+#include "controller/store/tickets.h"
 #include "proto/records/bookmarks.pb.h"
 #include "proto/records/transactions.pb.h"
 
@@ -34,6 +35,7 @@ struct StoredBookmark {
     BookmarkKey key;
     records::BookmarkRecord record;
     metadata::Version version;
+    metadata::ChangeId created{};
 
     // Outdates the version that a program holds.
     void fence();
@@ -51,7 +53,8 @@ public:
     Task<Result<std::optional<StoredBookmark>>> load(BookmarkKey key);
     // Sorted. A missing scope has none.
     Task<Result<std::vector<BookmarkKey>>> keys(std::string scope);
-    // Errors: kNotFound (no such scope), kFailedPrecondition (it has too many bookmarks).
+    // Errors: kNotFound (no such scope), kFailedPrecondition (it has too many bookmarks); those of creation_checks(),
+    // for the ticket in `record`.
     Task<Result<void>> create(BookmarkKey key, records::BookmarkRecord record);
     Task<Result<void>> save(StoredBookmark bookmark);
     // REQUIRES: the transactions that it lists are no longer open.

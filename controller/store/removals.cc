@@ -8,6 +8,7 @@
 #include "controller/store/paths.h"
 #include "controller/store/retired_names.h"
 #include "controller/store/stream_store.h"
+#include "controller/store/tickets.h"
 #include "controller/store/values.h"
 
 namespace millrace::controller::store {
@@ -33,12 +34,8 @@ Task<Result<Noted>> noted_at(metadata::SettledStore& nodes, std::string path) {
 }  // namespace
 
 Task<Result<metadata::Check>> StreamStore::no_removal(StreamName name, Purpose purpose) {
-    const std::string bucket = retired_path(name).outer;
-    for (auto freshness = metadata::Freshness::kSession;; freshness = metadata::Freshness::kLatest) {
-        MR_CO_TRY(const std::optional<metadata::Stat> stat, co_await metadata_.stat(bucket, freshness));
-        if (stat) co_return metadata::Check{bucket, stat->version};
-        MR_CO_TRY_VOID(co_await ensure({bucket}, purpose));
-    }
+    MR_CO_TRY(const metadata::Stat removals, co_await removals_of(metadata_, name, purpose));
+    co_return metadata::Check{retired_path(name).outer, removals.version};
 }
 
 Task<Result<metadata::Check>> StreamStore::same_node(StreamName name, std::string path, metadata::ChangeId created) {

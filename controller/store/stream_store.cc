@@ -9,6 +9,7 @@
 #include "controller/store/buckets.h"
 #include "controller/store/paths.h"
 #include "controller/store/records.h"
+#include "controller/store/tickets.h"
 #include "controller/store/topics.h"
 #include "controller/store/values.h"
 
@@ -148,12 +149,15 @@ Task<Result<bool>> StreamStore::is_tidy() {
 
 // ---- Scopes ----
 
-Task<Result<void>> StreamStore::create_scope(std::string scope, records::ScopeRecord record) {
+Task<Result<void>> StreamStore::create_scope(std::string scope, records::ScopeRecord record, std::uint64_t ticket) {
     const BucketedPath path = scope_path(scope);
     MR_CO_TRY_VOID(co_await ensure({path.bucket}));
-    std::vector<Operation> operations;
-    operations.emplace_back(Create{path.node, stored(std::move(record))});
-    co_return co_await change(std::move(operations));
+    for (;;) {
+        MR_CO_TRY(Operations operations, co_await creation_checks(metadata_, {scope, ""}, path.node, ticket));
+        operations.emplace_back(Create{path.node, stored(record)});
+        Result<void> created = co_await change(std::move(operations));
+        if (created || !created.error().is(ErrorCode::kVersionMismatch)) co_return created;
+    }
 }
 
 Task<Result<records::ScopeRecord>> StreamStore::scope(std::string scope) {
@@ -166,9 +170,11 @@ Task<Result<records::ScopeRecord>> StreamStore::scope(std::string scope) {
     co_return parsed<records::ScopeRecord>(path.node, node->value);
 }
 
-Task<Result<void>> StreamStore::delete_scope(std::string scope) {
+Task<Result<void>> StreamStore::delete_scope(std::string scope, std::uint64_t ticket) {
     const BucketedPath path = scope_path(scope);
     for (;;) {
+        MR_CO_TRY(const Check same, co_await same_scope(metadata_, scope, ticket));
+        MR_CO_TRY(const Set removal, co_await note_removal(metadata_, {scope, ""}));
         Result<std::vector<std::string>> buckets = co_await metadata_.children(path.node, Freshness::kLatest);
         if (!buckets) {
             if (buckets.error().is(ErrorCode::kNotFound))
@@ -177,11 +183,13 @@ Task<Result<void>> StreamStore::delete_scope(std::string scope) {
         }
         // Delete the empty buckets together with the scope. A stream, reader group or table in any of them fails the
         // transaction.
-        std::vector<Operation> operations;
+        std::vector<Operation> operations{same, removal};
         for (const std::string& bucket : *buckets) operations.emplace_back(Remove{path.node + "/" + bucket});
         operations.emplace_back(Remove{path.node, kLiveScope});
         Result<void> removed = co_await change(std::move(operations), Purpose::kMakesRoom);
         if (!removed && removed.error().is(ErrorCode::kVersionMismatch)) {
+            MR_CO_TRY(const auto now, co_await metadata_.stat(path.node, Freshness::kLatest));
+            if (!now || now->version == kLiveScope) continue;
             co_return Error{ErrorCode::kFailedPrecondition, "scope '" + scope + "' is being deleted recursively"};
         }
         // The deletion of the last stream in a bucket removes that bucket.
@@ -225,6 +233,7 @@ Result<StoredStream> StreamStore::to_stream(const StreamName& name, const metada
     const std::string path = stream_path(name).node;
     MR_TRY(records::StreamRecord record, parsed<records::StreamRecord>(path, node.value));
     if (auto sound = check_sound(record); !sound) return std::move(sound).error().while_doing(kRecordAt + path);
+    proto::drop_foreign_tickets(*record.mutable_tickets(), node.stat.changed.number());
     StoredStream stream{std::move(record), node.stat.version, node.stat.created};
     stream.last_epoch =
         std::min(stream.first_epoch(), stream::kMaxEpoch - stream::kKeptEpochsMax) + stream::kKeptEpochsMax;
@@ -276,7 +285,9 @@ Task<Result<void>> StreamStore::create_together(StreamName name, records::Stream
     const BucketedPath intent = intent_path(name);
     scope_buckets.push_back(path.bucket);
 
-    std::vector<Operation> operations = std::move(together);
+    const proto::Ticket ticket = record.tickets().empty() ? 0 : record.tickets(0);
+    MR_CO_TRY(Operations operations, co_await creation_checks(metadata_, name, path.node, ticket));
+    operations.insert(operations.end(), together.begin(), together.end());
     operations.emplace_back(Check{scope_path(name.scope).node, kLiveScope});
     MR_CO_TRY(const std::uint32_t number, co_await first_number(name, operations));
     const stream::Epoch epoch = record.has_current() ? to_epoch(record.current())

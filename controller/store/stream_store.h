@@ -55,6 +55,7 @@ struct StoredWriter {
     std::string path;
     records::WriterMarkRecord record;
     std::optional<metadata::Version> version;  // empty if the writer has no record
+    metadata::ChangeId changed{};
 };
 
 // One page of a list, and the token for the next page.
@@ -96,12 +97,15 @@ public:
     // kClosed: `stopped` has returned true.
     Task<Result<void>> finish_tidying(std::function<bool()> stopped);
 
-    // Errors: kAlreadyExists.
-    Task<Result<void>> create_scope(std::string scope, records::ScopeRecord record);
+    // Returns a proto::Ticket for a client's next change, or 0 if the feature level has none.
+    Task<Result<std::uint64_t>> new_ticket();
+
+    // Errors: kAlreadyExists; those of creation_checks().
+    Task<Result<void>> create_scope(std::string scope, records::ScopeRecord record, std::uint64_t ticket = 0);
     // Errors: kNotFound.
     Task<Result<records::ScopeRecord>> scope(std::string scope);
     // Errors: kNotFound, kFailedPrecondition (the scope is not empty).
-    Task<Result<void>> delete_scope(std::string scope);
+    Task<Result<void>> delete_scope(std::string scope, std::uint64_t ticket = 0);
     // Pass an empty `token` first, then the token of the previous page. Pages after the last name are empty.
     Task<Result<Page>> list_scopes(std::string token);
     // Errors: kNotFound if the scope does not exist.
@@ -112,8 +116,8 @@ public:
     // Like load(), for callers that only read. It does not fetch a large record again while that stays the same.
     Task<Result<std::shared_ptr<const StoredStream>>> load_shared(StreamName name);
     // Registers a new stream and the intent to create it. Fills in `record.current`, continuing the segment numbers of
-    // a deleted stream of the same name.
-    // Errors: kNotFound (no such scope), kAlreadyExists.
+    // a deleted stream of the same name. A ticket in `record` dates the creation.
+    // Errors: kNotFound (no such scope), kAlreadyExists; those of creation_checks().
     Task<Result<void>> create(StreamName name, records::StreamRecord record, std::size_t segments);
 
     // Like create(), for a record that has a topic. Fills in its partitions too, spread over the containers.

@@ -51,7 +51,7 @@ Task<Result<StoredWriter>> StreamStore::writer_at(std::string path, metadata::Fr
     if (record.position().segments_size() != record.position().offsets_size()) {
         co_return Error{ErrorCode::kCorrupt, std::string{"the position in "} + kRecordAt + path + " lacks an offset"};
     }
-    co_return StoredWriter{path, std::move(record), node->stat.version};
+    co_return StoredWriter{path, std::move(record), node->stat.version, node->stat.changed};
 }
 
 Task<Result<bool>> StreamStore::put_writer(StreamName name, StoredWriter writer) {

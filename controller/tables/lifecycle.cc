@@ -46,11 +46,12 @@ Lifecycle::Lifecycle(Runtime runtime, TableStore& store, segments::Segments& seg
                 co_return workflow::Jobs::Next{};
             }} {}
 
-Task<Result<bool>> Lifecycle::create(StreamName name, records::KeyValueTableRecord config, Deadline deadline) {
+Task<Result<bool>> Lifecycle::create(StreamName name, records::KeyValueTableRecord config, proto::Ticket ticket,
+                                     Deadline deadline) {
     for (int race = 0; race < kRacesMax; ++race) {
         MR_CO_TRY(const auto existing, co_await find(name, deadline));
         if (existing) co_return config.request() != 0 && existing->record.request() == config.request();
-        const Result<bool> begun = co_await store_.begin_creation(name, config);
+        const Result<bool> begun = co_await store_.begin_creation(name, config, ticket);
         if (!begun && begun.error().fate() == Fate::kUnknown) jobs_.start(name.to_string());
         if (!begun) co_return begun;
         if (!*begun) continue;

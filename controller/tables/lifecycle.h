@@ -18,7 +18,8 @@ public:
     Lifecycle(Runtime runtime, TableStore& store, segments::Segments& segments);
 
     // Returns false if another request has created the table. Errors: kNotFound if the scope does not exist.
-    Task<Result<bool>> create(StreamName name, records::KeyValueTableRecord config, Deadline deadline);
+    Task<Result<bool>> create(StreamName name, records::KeyValueTableRecord config, proto::Ticket ticket,
+                              Deadline deadline);
     // Waits while the table is being created or deleted, so that clients never see an incomplete table.
     Task<Result<std::optional<StoredTable>>> find(StreamName name, Deadline deadline);
     // Never deletes a later table of the same name.

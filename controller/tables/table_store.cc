@@ -53,7 +53,7 @@ Task<Result<std::optional<StoredTable>>> TableStore::load(StreamName name) {
     if (!check_config(record) || !numbers_fit(record.first_number(), record.partitions())) {
         co_return Error{ErrorCode::kCorrupt, kRecordAt + path + " does not describe a valid table"};
     }
-    co_return std::optional{StoredTable{std::move(name), std::move(record), node->stat.version}};
+    co_return std::optional{StoredTable{std::move(name), std::move(record), node->stat.version, node->stat.created}};
 }
 
 Task<Result<store::Page>> TableStore::list(std::string scope, std::string token) {
@@ -69,7 +69,8 @@ Task<Result<std::vector<StreamName>>> TableStore::unfinished() {
     co_return names;
 }
 
-Task<Result<bool>> TableStore::begin_creation(StreamName name, records::KeyValueTableRecord record) {
+Task<Result<bool>> TableStore::begin_creation(StreamName name, records::KeyValueTableRecord record,
+                                              proto::Ticket ticket) {
     const std::string scope = store::scope_path(name.scope).node;
     const std::string counter{store::kTables};
     const store::BucketedPath path = store::table_path(name);
@@ -93,6 +94,8 @@ Task<Result<bool>> TableStore::begin_creation(StreamName name, records::KeyValue
         metadata::Check{scope, store::kLiveScope}, metadata::Set{counter, store::stored(numbers), node.stat.version},
         metadata::Create{path.node, store::stored(record)}, metadata::Create{identity_path(name, record), ""},
         metadata::Create{intent.node, ""}};
+    MR_CO_TRY(const store::Operations checks, co_await store::creation_checks(nodes_, name, path.node, ticket));
+    operations.insert(operations.end(), checks.begin(), checks.end());
     co_return co_await change(std::move(operations), Purpose::kOrdinary);
 }
 
@@ -112,10 +115,18 @@ Task<Result<bool>> TableStore::begin_deletion(StoredTable table) {
 }
 
 Task<Result<bool>> TableStore::end_deletion(StoredTable table) {
-    return change({metadata::Remove{identity_path(table.name, table.record)},
-                   metadata::Remove{store::table_path(table.name).node},
-                   metadata::Remove{store::table_intent_path(table.name).node}},
-                  Purpose::kMakesRoom);
+    for (;;) {
+        MR_CO_TRY(const metadata::Set removal, co_await store::note_removal(nodes_, table.name));
+        store::Operations operations{metadata::Remove{identity_path(table.name, table.record)},
+                                     metadata::Remove{store::table_path(table.name).node},
+                                     metadata::Remove{store::table_intent_path(table.name).node}, removal};
+        MR_CO_TRY(const bool removed, co_await change(std::move(operations), Purpose::kMakesRoom));
+        if (removed) co_return true;
+        // The race may have been with the removal of another name.
+        MR_CO_TRY(const auto left, co_await nodes_.stat(identity_path(table.name, table.record)));
+        MR_CO_TRY(const auto bucket, co_await nodes_.stat(removal.path));
+        if (!left || !bucket || bucket->version == removal.expected) co_return false;
+    }
 }
 
 Task<Result<bool>> TableStore::change(std::vector<metadata::Operation> operations, Purpose purpose) {

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "controller/store/stream_store.h"
+#include "controller/store/tickets.h"
 #include "proto/records/tables.pb.h"
 
 namespace millrace::controller::tables {
@@ -23,6 +24,7 @@ struct StoredTable {
     StreamName name;  // has the form of a stream name, but tables have their own namespace
     records::KeyValueTableRecord record;
     metadata::Version version;
+    metadata::ChangeId created;
 
     bool ready() const { return !record.creating() && !record.deleting(); }
 };
@@ -40,7 +42,7 @@ public:
     // The methods below return false if they lose a race. The caller then reads the table again.
 
     // Assigns numbers to the table's segments. kNotFound: the scope is missing or is being deleted.
-    Task<Result<bool>> begin_creation(StreamName name, records::KeyValueTableRecord record);
+    Task<Result<bool>> begin_creation(StreamName name, records::KeyValueTableRecord record, proto::Ticket ticket);
     Task<Result<bool>> end_creation(StoredTable table);
     Task<Result<bool>> begin_deletion(StoredTable table);
     Task<Result<bool>> end_deletion(StoredTable table);

@@ -29,6 +29,11 @@ inline constexpr int kTicketsKept = 16;
 
 inline Ticket ticket_of(const google::protobuf::Message& request) { return added_number(request, kTicketField); }
 
+inline Ticket ticket_in(const std::string& serialized) {
+    google::protobuf::Empty fields;
+    return fields.ParseFromString(serialized) ? ticket_of(fields) : 0;
+}
+
 inline void set_ticket(google::protobuf::Message& message, Ticket ticket) {
     message.GetReflection()->MutableUnknownFields(&message)->AddFixed64(kTicketField, ticket);
 }
