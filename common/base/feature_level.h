@@ -41,6 +41,8 @@ inline constexpr Feature kQueueAccounts{6};
 inline constexpr Feature kTableReceipts{6};
 // A job marks its bookmark, and tags its transactions.
 inline constexpr Feature kJobMarks{6};
+// A topic stores its limits as independent settings, and a queue can hold its retention back.
+inline constexpr Feature kTopicLimits{6};
 
 }  // namespace feature
 

@@ -103,6 +103,7 @@ inline constexpr auto kReadingCalls = std::to_array<std::string_view>({"getContr
                                                                        "reportLoad",
                                                                        "shareUsage",
                                                                        "getAgeClock",
+                                                                       "describePartitions",
                                                                        "getSafeTime",
                                                                        "getChanges",
                                                                        "refreshTransactions",

@@ -172,7 +172,7 @@ inline constexpr std::array<ControllerMethod, 46> kControllerMethods = {{
 }};
 
 // The calls that Millrace adds on the same port. A request is named only if its contents matter for access.
-inline constexpr std::array<ControllerMethod, 40> kOwnMethods = {{
+inline constexpr std::array<ControllerMethod, 41> kOwnMethods = {{
     {"getStatus", "", "", Permission::kRead, Resource::kRoot, Rule::kAlways, Token::kNone, Log::kNo, kOwnService},
     {"change", "Change", "", Permission::kReadUpdate, Resource::kRoot, Rule::kAlways, Token::kNone, Log::kYes,
      kOwnService},
@@ -193,6 +193,8 @@ inline constexpr std::array<ControllerMethod, 40> kOwnMethods = {{
     {"resumeRetention", "", "", Permission::kReadUpdate, Resource::kRoot, Rule::kAlways, Token::kNone, Log::kYes,
      kOwnService},
     {"getAgeClock", "", "", Permission::kNone, Resource::kNode, Rule::kAlways, Token::kNone, Log::kNo, kOwnService},
+    {"describePartitions", "", "", Permission::kNone, Resource::kNode, Rule::kAlways, Token::kNone, Log::kNo,
+     kOwnService},
     {"getSafeTime", "", "", Permission::kNone, Resource::kLogin, Rule::kAlways, Token::kNone, Log::kNo, kOwnService},
     {"getTicket", "", "", Permission::kNone, Resource::kLogin, Rule::kAlways, Token::kNone, Log::kNo, kOwnService},
     {"getChanges", "", "", Permission::kNone, Resource::kNode, Rule::kAlways, Token::kNone, Log::kNo, kOwnService},
