@@ -93,7 +93,7 @@ Task<Result<std::shared_ptr<TransactionCore>>> TransactionalWriterCore::start(
     }
     MR_CO_TRY(TopicKeys keys, co_await topic_.keys(client_, stream_, parents.front().id));
     auto transaction = std::make_shared<TransactionCore>(shared_from_this(), id, parents);
-    transaction->events_->set_topic(std::move(keys));
+    transaction->events_->set_topic(keys);
     // Run the pings in the client's gate, so that a commit does not wait for a ping in flight.
     client_.gate.spawn(client_.runtime.executor,
                        [transaction]() -> Task<void> { co_await transaction->renew_lease(); });

@@ -8,6 +8,8 @@
 
 #include "client/segment/retry.h"
 #include "client/writer/record_frames.h"
+#include "common/base/utf8.h"
+#include "common/model/routing_hash.h"
 #include "common/wire/records.h"
 
 namespace millrace::client {
@@ -86,6 +88,8 @@ Block& Staging::room_for(Slot& slot, std::size_t framed, std::uint64_t generatio
 
 void Staging::follow_topic(TopicKeys keys, WallTime now) {
     const MutexLock lock{mutex_};
+    was_plain_ = was_plain_ || (!keys && routings_.empty());
+    if (!keys) return;
     converted_at_ = now;
     if (routings_.empty() || keys->epoch > routings_.back()->epoch) routings_.push_back(std::move(keys));
 }
@@ -97,6 +101,10 @@ bool Staging::may_change_routing() {
 
 // A key follows new partitions only once its old segment has handed its events over, so none overtakes those.
 double Staging::position_of(std::string_view key, double given) {
+    if (was_plain_ && !routings_.front()->has_kafka_hash() && !is_utf8(key)) {
+        const double before = routing_position(key);
+        return route(before).segment.epoch() < routings_.front()->epoch ? before : record_key_position(as_bytes(key));
+    }
     for (const TopicKeys& routing : routings_) {
         if (!routing->has_kafka_hash() ||
             (routing != routings_.front() && route(given).segment.epoch() < routing->epoch))
@@ -315,6 +323,7 @@ std::vector<SegmentRange> Staging::replace(SegmentId sealed, Blocks unacknowledg
     }
     table_ = std::move(table);
 
+    const bool keys_move = routings_.size() > (was_plain_ ? 0 : 1);
     for (BlockPtr& block : old.staged) unacknowledged.push_back(std::move(block));
     for (BlockPtr& block : unacknowledged) {
         for (Block::Event& event : block->dissolve()) {
@@ -328,7 +337,7 @@ std::vector<SegmentRange> Staging::replace(SegmentId sealed, Blocks unacknowledg
             const Entry& entry = this->add(event.position, event.key, head, as_text(payload),
                                            std::move(event.acknowledged), block->generation);
             // New partitions may give the key to a segment that is no successor.
-            if (routings_.size() > 1 && !std::exchange(entry.slot->woken, true)) woken_.push_back(entry.segment);
+            if (keys_move && !std::exchange(entry.slot->woken, true)) woken_.push_back(entry.segment);
         }
         outstanding_bytes_ -= block->memory_bytes();
     }

@@ -94,7 +94,7 @@ public:
     void settle(Blocks blocks, bool acknowledged);
 
     // From now on, keyed events become records with this time, and the routing's segments get the keys that it gives
-    // them.
+    // them. Null says that the stream is no topic yet.
     void follow_topic(TopicKeys keys, WallTime now);
     // Whether new segments may need a call of follow_topic().
     bool may_change_routing();
@@ -160,6 +160,7 @@ private:
     std::vector<Entry> table_ MR_GUARDED_BY(mutex_);
     std::vector<TopicKeys> routings_ MR_GUARDED_BY(mutex_);  // oldest first; empty unless the stream is a topic
     WallTime converted_at_ MR_GUARDED_BY(mutex_);
+    bool was_plain_ MR_GUARDED_BY(mutex_) = false;  // the writer began before its stream was a topic
     ByteBuffer made_head_ MR_GUARDED_BY(mutex_);
     std::unordered_map<SegmentId, Slot> slots_ MR_GUARDED_BY(mutex_);
     std::vector<SegmentId> woken_ MR_GUARDED_BY(mutex_);

@@ -56,9 +56,9 @@ Task<Result<std::shared_ptr<WriterCore>>> WriterCore::open(ClientCore& client, S
     MR_CO_TRY(auto segments, co_await client.controller.current_segments(stream, client.controller.normally()));
     if (segments.empty()) co_return sealed_stream_error(stream);
     TopicCheck topic;
-    MR_CO_TRY(TopicKeys keys, co_await topic.keys(client, stream, segments.front().id));
+    MR_CO_TRY(const TopicKeys keys, co_await topic.keys(client, stream, segments.front().id));
     auto writer = std::make_shared<WriterCore>(client, std::move(stream), options, segments);
-    writer->set_topic(std::move(keys));
+    writer->set_topic(keys);
     co_return writer;
 }
 

@@ -53,7 +53,7 @@ public:
                               std::optional<double> position = {});
     // Whether the writer has learned that its stream is a topic. topic_check.h says when a caller may tell it so.
     bool is_topic() const { return is_topic_.load(std::memory_order_relaxed); }
-    void set_topic(TopicKeys keys);
+    void set_topic(const TopicKeys& keys);
     Task<Result<void>> check_topic(CallTimeouts timeouts);
     Staging& staging() { return staging_; }
     EventWriter::Stats stats();

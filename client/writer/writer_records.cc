@@ -27,15 +27,14 @@ Result<bool> WriterCore::write_record(const EventRecord& record, EventWriter::Ac
 }
 
 Task<Result<void>> WriterCore::check_topic(CallTimeouts timeouts) {
-    MR_CO_TRY(TopicState state, co_await ask_topic_state(client_.controller, stream_, timeouts));
-    set_topic(std::move(state.keys));
+    MR_CO_TRY(const TopicState state, co_await ask_topic_state(client_.controller, stream_, timeouts));
+    set_topic(state.keys);
     co_return ok();
 }
 
-void WriterCore::set_topic(TopicKeys keys) {
-    if (!keys) return;
-    staging_.follow_topic(std::move(keys), client_.runtime.clock.wall_now());
-    is_topic_.store(true, std::memory_order_relaxed);
+void WriterCore::set_topic(const TopicKeys& keys) {
+    staging_.follow_topic(keys, client_.runtime.clock.wall_now());
+    if (keys) is_topic_.store(true, std::memory_order_relaxed);
 }
 
 Task<Result<void>> WriterCore::learn_routing(const std::vector<SegmentRange>& successors) {
@@ -44,14 +43,14 @@ Task<Result<void>> WriterCore::learn_routing(const std::vector<SegmentRange>& su
     // One answer serves all segments of a scale.
     const Permits::Permit turn = co_await one_question_.take();
     while (epoch > routed_until_ && !stopping_ && staging_.may_change_routing()) {
-        MR_CO_TRY(TopicState state,
+        MR_CO_TRY(const TopicState state,
                   co_await ask_topic_state(client_.controller, stream_, client_.controller.briefly()));
         if (state.is_changing || state.converts) {
             co_await pause(kChangingTopicPause);
             continue;
         }
         routed_until_ = epoch;
-        set_topic(std::move(state.keys));
+        set_topic(state.keys);
     }
     co_return ok();
 }

@@ -264,11 +264,25 @@ private:
                segment.policy.partition && segment.policy.partition->first_segment == id && segment.length == 0;
     }
 
+    // A store takes a topic's barrier for a plain segment. It is empty, and the last one of its epoch.
+    bool may_be_barrier(const StreamName& name, SegmentId id, const std::set<SegmentId>& found) const {
+        const SegmentState& segment = segments_.at(segment_name(name, id));
+        const auto later = found.upper_bound(id);
+        return !segment.policy.partition && segment.length == 0 && id.epoch() > StreamEpoch{0} &&
+               (later == found.end() || later->epoch() > id.epoch());
+    }
+
     // Adds the segments `ids` to the history if they are those of one topic, and otherwise returns false. Without a
     // history, it also removes the segments of older streams and topics from `ids`.
     bool recover_topic(const StreamName& name, std::optional<StreamHistory>& history, std::set<SegmentId>& ids,
                        const std::string& why) {
         const FoundPartitions all = partitions_of(name, ids);
+        if (all.empty() && !(history && history->record().has_topic())) return false;
+        std::set<SegmentId> barriers;
+        for (const SegmentId id : ids) {
+            if (may_be_barrier(name, id, ids)) barriers.insert(id);
+        }
+        std::erase_if(ids, [&barriers](SegmentId id) { return barriers.contains(id); });
         if (all.empty()) return false;
         const SegmentId newest = std::ranges::max(ids, {}, &SegmentId::number);
         const auto topic_of = [&all](SegmentId id) { return all.contains(id) ? all.at(id).topic_id : 0; };
@@ -292,7 +306,7 @@ private:
         Result<void> done = Error{ErrorCode::kCorrupt, "the copy of the metadata lacks the keys of its older segments"};
         if (found.size() == ids.size())
             done = follow_partitions(topic.record(), found, std::max(static_cast<std::uint32_t>(logs_.size()), 1u));
-        if (done) done = topic.extend_topic(name, found, now_ms_);
+        if (done) done = topic.extend_topic(name, found, barriers, now_ms_);
         if (!done) {
             if (history) history->record().clear_topic();
             note("stream", name,
@@ -378,6 +392,7 @@ private:
         const records::StreamRecord& record = history.record();
         const auto is_foreign = [&](SegmentId id) {
             const std::optional<PartitionSpec>& partition = segments_.at(segment_name(name, id)).policy.partition;
+            if (record.has_topic() && id.epoch() > history.epoch() && may_be_barrier(name, id, found)) return false;
             if (record.has_topic() && (!partition || partition->topic_id != record.topic().id())) return true;
             if (record.state() == records::StreamRecord::SEALED) return !is_unlisted(name, history, id);
             return (partition && !record.has_topic() ? partition->first_segment : id).epoch() <= history.epoch();

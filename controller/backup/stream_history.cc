@@ -61,9 +61,11 @@ Result<StreamHistory> StreamHistory::read(const Tree& copy, const StreamName& na
         if (!base) base = before;
     }
     if (now.has_scale()) {
-        const stream::Epoch next = store::epoch_of_scale(now);
-        MR_TRY_VOID(stream::check_tiles(next.segments));
-        history.advance(next, store::to_ids(now.scale().sealed()));
+        for (const records::EpochRecord& added : store::epochs_of_scale(now)) {
+            const stream::Epoch next = store::to_epoch(added);
+            MR_TRY_VOID(stream::check_tiles(next.segments));
+            history.advance(next, store::to_ids(added.sealed()));
+        }
     }
     history.read_prelude(copy, name);
     history.note_segments(store::unlisted_segments(now));

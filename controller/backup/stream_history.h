@@ -37,8 +37,9 @@ public:
 
     // Adds the later segments of the record's topic, whose stores know their key ranges, so they keep their ids. Empty
     // segments stand in for lost ones. kCorrupt, kTooLarge: they do not fit; the history is then of no use.
+    // `barriers` are those that the storage has.
     Result<void> extend_topic(const StreamName& name, const std::map<SegmentId, PartitionSpec>& later,
-                              std::int64_t now_ms);
+                              const std::set<SegmentId>& barriers, std::int64_t now_ms);
     // Lists the topic's prelude anew, unless the copy had the list. `state_of` describes a readable() segment.
     void list_prelude(const std::function<store::OldSegment(stream::Segment)>& state_of);
 
@@ -70,6 +71,7 @@ private:
     void replace_all(const std::vector<std::int32_t>& numbers, std::int64_t now_ms);
     Result<void> resolve_head();
     void read_prelude(const Tree& copy, const StreamName& name);
+    void add_barrier(SegmentId id, std::int64_t now_ms);
     // Starts the next epoch with `created`, which replace the segments that they overlap, and those in `replaced`.
     Result<void> add_topic_epoch(const StreamName& name, std::vector<stream::Segment> created,
                                  const std::set<SegmentId>& replaced, std::int64_t now_ms);

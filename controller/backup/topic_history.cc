@@ -59,7 +59,7 @@ void StreamHistory::list_prelude(const std::function<store::OldSegment(stream::S
 }
 
 Result<void> StreamHistory::extend_topic(const StreamName& name, const std::map<SegmentId, PartitionSpec>& later,
-                                         std::int64_t now_ms) {
+                                         const std::set<SegmentId>& barriers, std::int64_t now_ms) {
     const StreamEpoch last = later.rbegin()->first.epoch();
     if (std::int64_t{last.number()} - record_.first_epoch() >= stream::kKeptEpochsMax)
         return Error{ErrorCode::kTooLarge, "its segments exceed the limits of a stream"};
@@ -74,7 +74,17 @@ Result<void> StreamHistory::extend_topic(const StreamName& name, const std::map<
         auto one = later.lower_bound(SegmentId::of(0, next(epoch())));
         for (; one != later.end() && one->first.epoch() == next(epoch()); ++one)
             created.push_back({one->first, one->second.segment_keys});
-        MR_TRY_VOID(add_topic_epoch(name, std::move(created), {}, now_ms));
+        const auto barrier = std::ranges::find(barriers, next(epoch()), &SegmentId::epoch);
+        const auto follows = [after = next(next(epoch()))](const records::PartitionRecord& partition) {
+            return SegmentId{partition.first_segment()}.epoch() == after;
+        };
+        // The storage may lack an empty segment. New partitions show that a barrier was there.
+        if (created.empty() && std::ranges::any_of(topic.partitions(), follows)) {
+            add_barrier(barrier != barriers.end() ? *barrier : SegmentId::of(new_numbers(1).front(), next(epoch())),
+                        now_ms);
+        } else {
+            MR_TRY_VOID(add_topic_epoch(name, std::move(created), {}, now_ms));
+        }
     }
 
     // One container may have got new partitions that another has missed.
@@ -92,6 +102,16 @@ Result<void> StreamHistory::extend_topic(const StreamName& name, const std::map<
     if (std::cmp_greater(record_.next_number(), kSegmentNumberMax))
         return Error{ErrorCode::kTooLarge, "its segment numbers are out of range"};
     return store::check_sound(record_);
+}
+
+// Nothing says where the older partitions ended, so queues do not wait for their records.
+void StreamHistory::add_barrier(SegmentId id, std::int64_t now_ms) {
+    std::vector<SegmentId> sealed;
+    for (const stream::Segment& segment : store::to_segments(record_.current().segments()))
+        sealed.push_back(segment.id);
+    std::ranges::sort(sealed);
+    advance({id.epoch(), id.epoch(), std::max(now_ms, record_.current().created_ms() + 1), {{id, {0.0, 1.0}}}}, sealed);
+    record_.mutable_topic()->add_growths()->set_epoch(static_cast<std::uint32_t>(id.epoch().number()) + 1);
 }
 
 Result<void> StreamHistory::add_topic_epoch(const StreamName& name, std::vector<stream::Segment> created,

@@ -83,6 +83,7 @@ Result<void> follow_partitions(records::StreamRecord& record, const FoundPartiti
         topic.set_id(found.begin()->second.topic_id);
         topic.set_containers(containers);
         topic.set_kafka_hash(found.begin()->second.settings.kafka_hash);
+        topic.set_enforces_hash(found.begin()->second.settings.enforces_hash);
     }
     const StreamEpoch born = known == 0 ? oldest : StreamEpoch{static_cast<std::int32_t>(record.current().epoch()) + 1};
     for (const auto& [index, low] : lows) {

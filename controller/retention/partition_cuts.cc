@@ -69,6 +69,7 @@ Task<Result<void>> PartitionCuts::load() {
     starts_.resize(partitions_.size());
     const store::PartitionIndex index{stream_->record.topic()};
     for (const stream::Segment& segment : kept_) {
+        if (index.is_barrier(segment)) continue;
         Partition& partition = partitions_[static_cast<std::size_t>(index.of(segment))];
         (index.is_in_prelude(segment) ? partition.prelude : partition.segments).push_back(segment);
     }
@@ -217,9 +218,13 @@ void PartitionCuts::hold(std::size_t index, const stream::Cut& cut) {
 }
 
 Task<Result<records::StreamCutRecord>> PartitionCuts::advanced_head(const Deletable& deletable) {
+    const store::PartitionIndex index{stream_->record.topic()};
+    const Deletable with_barriers = [&](const stream::Segment& segment) {
+        return index.is_barrier(segment) ? stream::Deletable{0, true} : deletable(segment);
+    };
     records::StreamCutRecord moved;
     for (stream::CutEntry entry :
-         stream::advance_head(*head_, kept_, store::to_epoch(stream_->record.current()), deletable)) {
+         stream::advance_head(*head_, kept_, store::to_epoch(stream_->record.current()), with_barriers)) {
         if (entry.offset == Query::kAll) {
             MR_CO_TRY(entry.offset, co_await length_of(entry.segment.id));
         }

@@ -19,7 +19,7 @@ std::int32_t current_epoch(const StreamRecord& record) { return static_cast<std:
 
 // Clients reach a running scale's new segments, and ask about them, before the new epoch becomes current.
 bool is_published_only(const StreamRecord& record, std::int32_t epoch) {
-    return epoch > current_epoch(record) && epoch == store::newest_announced_epoch(record);
+    return epoch > current_epoch(record) && epoch <= store::newest_announced_epoch(record);
 }
 
 }  // namespace
@@ -57,7 +57,8 @@ Task<Result<pb::SegmentRanges>> Service::get_epoch_segments(pb::GetEpochSegments
     MR_CO_TRY(const std::shared_ptr<const store::StoredStream> stream, co_await visible(name));
     stream::Epoch epoch;
     if (is_published_only(stream->record, request.epoch())) {
-        epoch = store::epoch_of_scale(stream->record);
+        const auto ahead = static_cast<std::size_t>(request.epoch() - current_epoch(stream->record));
+        epoch = store::to_epoch(store::epochs_of_scale(stream->record)[ahead - 1]);
     } else {
         std::int32_t number = request.epoch();
         if (number > 0 && number < stream->first_epoch()) {

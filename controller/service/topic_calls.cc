@@ -179,8 +179,13 @@ Error topic_is_sealed(const StreamRecord& record) {
 
 std::string serialized_routing(const StreamRecord& record) {
     records::TopicRouting routing;
-    // With Millrace's hash, a key's position does not depend on the partitions.
-    if (record.has_topic() && !record.topic().kafka_hash()) return "";
+    // With Millrace's hash, a key's position does not depend on the partitions. Only a conversion moves some keys.
+    if (record.has_topic() && !record.topic().kafka_hash()) {
+        const std::int32_t first = SegmentId{record.topic().partitions(0).first_segment()}.epoch().number();
+        if (!record.topic().growths().empty() && std::cmp_equal(record.topic().growths(0).epoch(), first))
+            routing.set_epoch(first);
+        return routing.SerializeAsString();
+    }
     routing.set_changing(record.has_partitioning() && record.scale().published());
     for (const records::PartitionRecord& one : record.topic().partitions()) {
         routing.set_epoch(std::max(routing.epoch(), SegmentId{one.first_segment()}.epoch().number()));
@@ -217,6 +222,10 @@ records::Topic to_topic(const StreamRecord& record) {
         }
     }
     topic.set_replicas(record.topic().replicas());
+    topic.set_settings_version(record.topic().settings_version());
+    for (const records::GrowthRecord& growth : record.topic().growths()) {
+        if (!growth.ends().empty()) *topic.add_growths()->mutable_ends() = growth.ends();
+    }
     return topic;
 }
 
@@ -233,6 +242,7 @@ Task<Result<records::Topic>> Service::create_topic(TopicRequest request) {
     topic.set_name(request.topic());
     topic.set_request(request.request());
     topic.set_kafka_hash(request.kafka_hash());
+    topic.set_enforces_hash(request.kafka_hash() && store_.allows(feature::kEnforcedHash));
     if (!request.copy_of().empty()) MR_CO_TRY_VOID(store::mark_as_copy(record, request.copy_of()));
     for (const std::string_view limit : {"retention.ms", "retention.bytes"}) store::renew_limit(topic, limit);
     topic.set_is_policy_new(true);

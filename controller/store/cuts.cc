@@ -61,18 +61,21 @@ Task<Result<std::vector<stream::CutEntry>>> find_entries(StreamStore& store, Str
 
 std::int32_t newest_announced_epoch(const records::StreamRecord& record) {
     const auto current = static_cast<std::int32_t>(record.current().epoch());
-    return record.has_scale() && record.scale().published() ? current + 1 : current;
+    if (!record.scale().published()) return current;
+    return current + (record.scale().has_barrier() ? 2 : 1);
 }
 
 Task<Result<std::vector<stream::Segment>>> created_in_epoch(StreamStore& store, StreamName name, SharedStream stream,
                                                             std::int32_t epoch) {
     std::vector<stream::Segment> created;
     if (epoch > static_cast<std::int32_t>(stream->record.current().epoch())) {
-        if (epoch != newest_announced_epoch(stream->record)) {
+        const std::int32_t newest = newest_announced_epoch(stream->record);
+        if (epoch > newest) {
             co_return Error{ErrorCode::kCorrupt, "stream '" + name.to_string() + "' has segments of epoch " +
                                                      std::to_string(epoch) + ", which does not exist yet"};
         }
-        created = to_segments(stream->record.scale().created());
+        const records::ScaleIntent& scale = stream->record.scale();
+        created = epoch == newest ? to_segments(scale.created()) : std::vector{to_segment(scale.barrier())};
     } else {
         MR_CO_TRY(const std::shared_ptr<const records::EpochRecord> record,
                   co_await store.epoch_record(name, stream, std::max(epoch, stream->first_epoch())));

@@ -15,7 +15,7 @@ namespace millrace::controller::store {
 
 using SharedStream = std::shared_ptr<const StoredStream>;
 
-// The newest epoch that clients may know: the current one, or the one that a running scale has announced.
+// The newest epoch that clients may know: the current one, or the last that a running scale has announced.
 std::int32_t newest_announced_epoch(const records::StreamRecord& record);
 
 // The segments that the epoch created; for a dropped epoch, only those that have outlived it. kCorrupt: a record refers

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/base/text.h"
+#include "common/runtime/mutant.h"
 #include "controller/store/prelude.h"
 #include "controller/store/records.h"
 #include "controller/store/topics.h"
@@ -15,6 +16,10 @@
 namespace millrace::controller::store {
 
 namespace {
+
+// With so many, the record of the largest topic still has room for a truncation.
+constexpr int kGrowthEndsMax = 32'768;
+constexpr std::size_t kGrowthEndBytes = 9;
 
 Error cannot_partition(std::string why) { return {ErrorCode::kFailedPrecondition, std::move(why)}; }
 
@@ -47,8 +52,8 @@ stream::Placement place_partitions(const StreamName& name, const records::TopicR
     return placement;
 }
 
-// A key that stays in a narrower partition gets another position there. Its new segment follows its old one only if the
-// partition has had a single segment in between.
+// A Kafka producer's key that stays in a narrower partition gets another position there, already before the old
+// segments are sealed. It stays in order only if the partition has a single segment at that time.
 stream::ScaleRequest merges_before(const records::StreamRecord& record, const std::vector<KeyRange>& keys) {
     const std::vector<KeyRange> before = partition_keys(record.topic());
     const PartitionIndex index{record.topic()};
@@ -62,10 +67,29 @@ stream::ScaleRequest merges_before(const records::StreamRecord& record, const st
     return request;
 }
 
-// Gives `topic` partitions with these keys, and plans the scale of the segments in those that change.
+// Adds the growth whose partitions begin in `epoch`, and drops those that no reader can reach.
+Result<void> note_growth(records::TopicRecord& topic, const records::StreamRecord& was, StreamEpoch epoch) {
+    const std::vector<SegmentId> head = to_ids(was.head().segments());
+    const std::int32_t reached = head.empty() ? 0 : std::ranges::min(head).epoch().number();
+    int ends = was.topic().partitions_size();
+    for (const records::GrowthRecord& one : std::exchange(*topic.mutable_growths(), {})) {
+        if (std::cmp_greater(one.epoch(), reached)) ends += (*topic.add_growths() = one).ends_size();
+    }
+    if (ends > kGrowthEndsMax) {
+        return cannot_partition("topic '" + topic.name() +
+                                "' has got partitions too often to keep its keys in order. Try again when retention or "
+                                "a truncation has deleted the records from before the earliest of those changes");
+    }
+    topic.add_growths()->set_epoch(static_cast<std::uint32_t>(epoch.number()));
+    return ok();
+}
+
+// Gives `topic` partitions with these keys, and plans the scale of the segments in those that change. With a barrier,
+// all do.
 Result<records::StreamRecord> plan_partitioning(const StreamName& name, const StoredStream& stream,
                                                 records::TopicRecord topic, const std::vector<KeyRange>& keys,
-                                                const Owners& owners, const stream::ScaleRequest& merges = {}) {
+                                                const Owners& owners, bool has_barrier,
+                                                const stream::ScaleRequest& merges = {}) {
     const records::StreamRecord& was = stream.record;
     const int known = topic.partitions_size();
     std::vector<KeyRange> changed;
@@ -74,7 +98,7 @@ Result<records::StreamRecord> plan_partitioning(const StreamName& name, const St
         records::PartitionRecord& partition =
             index < known ? *topic.mutable_partitions(index) : *topic.add_partitions();
         // With Kafka's hash all keys may move, and a running writer learns of that from a seal.
-        if (partition.high() != range.high || topic.kafka_hash()) changed.push_back(range);
+        if (partition.high() != range.high || topic.kafka_hash() || has_barrier) changed.push_back(range);
         partition.set_low(range.low);
         partition.set_high(range.high);
         if (known == 0) partition.set_first_offset(kOffsetAfterPrelude);
@@ -102,6 +126,21 @@ Result<records::StreamRecord> plan_partitioning(const StreamName& name, const St
         now.clear_intent();
         current = merge.next;
     }
+    records::ScaleIntent to_barrier;
+    if (has_barrier) {
+        stream::ScaleRequest all{{}, {{0.0, 1.0}}};
+        for (const stream::Segment& segment : current.segments) all.sealed.push_back(segment.id);
+        const auto joined = stream::plan_scale(current, all, 1, now.next_number(), 0, stream.last_epoch);
+        if (const auto* refused = std::get_if<stream::ScaleRefused>(&joined)) return cannot_partition(refused->why);
+        now.set_state(records::StreamRecord::ACTIVE);
+        begin_scale(now, std::get<stream::ScalePlan>(joined));
+        to_barrier = now.scale();
+        now.clear_intent();
+        current = std::get<stream::ScalePlan>(joined).next;
+        MR_TRY_VOID(note_growth(topic, was, next(current.epoch)));
+        // The new segments bring this version to their stores. A queue thus sees that its topic may be outdated.
+        topic.set_settings_version(topic.settings_version() + 1);
+    }
     for (const stream::Segment& segment : current.segments) {
         if (changes(segment)) request.sealed.push_back(segment.id);
     }
@@ -120,6 +159,10 @@ Result<records::StreamRecord> plan_partitioning(const StreamName& name, const St
 
     now.set_state(records::StreamRecord::ACTIVE);
     begin_scale(now, plan);
+    if (has_barrier) {
+        *now.mutable_scale()->mutable_sealed() = to_barrier.sealed();
+        *now.mutable_scale()->mutable_barrier() = to_barrier.created(0);
+    }
     records::PartitioningRecord& intent = *now.mutable_partitioning();
     const auto segments = static_cast<std::int32_t>(plan.next.segments.size());
     const bool keeps_count = was.config().scale_type() == 0 && fits_config(was);
@@ -130,7 +173,7 @@ Result<records::StreamRecord> plan_partitioning(const StreamName& name, const St
     now.mutable_update();
     now.set_state(is_sealed ? records::StreamRecord::SEALED : records::StreamRecord::UPDATING);
     // Later steps add a few bytes, and must not fail.
-    if (now.ByteSizeLong() + 1024 > metadata::kMaxValueBytes)
+    if (now.ByteSizeLong() + 1024 + kGrowthEndBytes * static_cast<std::size_t>(known) > metadata::kMaxValueBytes)
         return cannot_partition("the stream has too many segments for this change. Merge some first");
     return now;
 }
@@ -169,8 +212,13 @@ bool PartitionIndex::is_in_prelude(const stream::Segment& segment) const {
     return partition.first_offset() > 0 && segment.id.epoch() < SegmentId{partition.first_segment()}.epoch();
 }
 
+bool PartitionIndex::is_barrier(const stream::Segment& segment) const {
+    const auto next_epoch = static_cast<std::uint32_t>(segment.id.epoch().number()) + 1;
+    return std::ranges::binary_search(topic_.growths(), next_epoch, {}, &records::GrowthRecord::epoch);
+}
+
 std::optional<PartitionSpec> PartitionIndex::spec_of(const stream::Segment& segment) const {
-    if (is_in_prelude(segment)) return std::nullopt;
+    if (is_barrier(segment) || is_in_prelude(segment)) return std::nullopt;
     const int index = of(segment);
     const records::PartitionRecord& one = topic_.partitions(index);
     return PartitionSpec{topic_.name(),           topic_.id(),   index,     SegmentId{one.first_segment()},
@@ -212,15 +260,17 @@ Result<std::vector<KeyRange>> even_layout(const records::StreamRecord& record) {
 }
 
 Result<records::StreamRecord> plan_more_partitions(const StreamName& name, const StoredStream& stream,
-                                                   std::size_t count, const Owners& owners) {
+                                                   std::size_t count, const Owners& owners, bool is_ordered) {
     std::vector<KeyRange> keys = partition_keys(stream.record.topic());
     stream::halve_widest(keys, count);
-    return plan_partitioning(name, stream, stream.record.topic(), keys, owners, merges_before(stream.record, keys));
+    return plan_partitioning(name, stream, stream.record.topic(), keys, owners,
+                             is_ordered && !MR_MUTANT("topic.grows_without_barrier"),
+                             merges_before(stream.record, keys));
 }
 
 Result<records::StreamRecord> plan_conversion(const StreamName& name, const StoredStream& stream,
                                               const std::vector<stream::Segment>& kept, std::size_t count,
-                                              const Owners& owners, std::uint64_t topic_id) {
+                                              const Owners& owners, std::uint64_t topic_id, bool is_ordered) {
     const std::vector<double> borders = stream::uncrossed_borders(to_epoch(stream.record.current()), kept);
     const std::size_t most = std::min(borders.size() + 1, stream::kConvertedPartitionsMax);
     if (count > most) {
@@ -238,7 +288,11 @@ Result<records::StreamRecord> plan_conversion(const StreamName& name, const Stor
     topic.set_id(topic_id);
     topic.set_containers(static_cast<std::uint32_t>(owners.size()));
     follow_policy(topic, retention_policy(stream.record.config()), static_cast<std::int64_t>(count));
-    return plan_partitioning(name, stream, std::move(topic), stream::partitions_between(borders, count), owners);
+    // Only binary keys move. A single segment precedes all new ones anyway, and a sealed stream gets no more events.
+    const bool has_barrier = is_ordered && stream.record.current().segments_size() > 1 &&
+                             stream.record.state() != records::StreamRecord::SEALED;
+    return plan_partitioning(name, stream, std::move(topic), stream::partitions_between(borders, count), owners,
+                             has_barrier);
 }
 
 void adopt_partitions(records::StreamRecord& record) {

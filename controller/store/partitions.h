@@ -27,7 +27,10 @@ public:
 
     int of(const stream::Segment& segment) const;
     bool is_in_prelude(const stream::Segment& segment) const;
-    // Describes the segment for its store. Empty for a segment of a prelude.
+    // A barrier is empty, has all keys, and belongs to no partition. It makes each segment of new partitions follow
+    // all older ones. REQUIRES: the head has not passed the segment.
+    bool is_barrier(const stream::Segment& segment) const;
+    // Describes the segment for its store. Empty for a barrier, and for a segment of a prelude.
     std::optional<PartitionSpec> spec_of(const stream::Segment& segment) const;
 
 private:
@@ -47,13 +50,14 @@ std::variant<stream::ScalePlan, stream::ScaleRefused> plan_scale_of(const Stream
 Result<std::vector<KeyRange>> even_layout(const records::StreamRecord& record);
 
 // These two return the record with the intent. kFailedPrecondition names the obstacle.
+// `is_ordered`: the cluster allows feature::kOrderedGrowth.
 // REQUIRES: the stream has no intent; `count` is above its number of partitions.
 Result<records::StreamRecord> plan_more_partitions(const StreamName& name, const StoredStream& stream,
-                                                   std::size_t count, const Owners& owners);
+                                                   std::size_t count, const Owners& owners, bool is_ordered);
 // `kept` are the segments that the head has not passed.
 Result<records::StreamRecord> plan_conversion(const StreamName& name, const StoredStream& stream,
                                               const std::vector<stream::Segment>& kept, std::size_t count,
-                                              const Owners& owners, std::uint64_t topic_id);
+                                              const Owners& owners, std::uint64_t topic_id, bool is_ordered);
 
 // Makes the planned topic the record's own. REQUIRES: record.has_partitioning().
 void adopt_partitions(records::StreamRecord& record);

@@ -252,10 +252,24 @@ void begin_scale(records::StreamRecord& record, const stream::ScalePlan& plan) {
     record.set_next_number(next_number);
 }
 
-stream::Epoch epoch_of_scale(const records::StreamRecord& record) {
+stream::Epoch epoch_of_scale(const records::StreamRecord& record) { return to_epoch(epochs_of_scale(record).back()); }
+
+std::vector<records::EpochRecord> epochs_of_scale(const records::StreamRecord& record) {
     MR_CHECK(record.has_scale());
-    return stream::epoch_after(to_epoch(record.current()), to_ids(record.scale().sealed()),
-                               to_segments(record.scale().created()), record.scale().created_ms());
+    const records::ScaleIntent& scale = record.scale();
+    std::vector<records::EpochRecord> epochs;
+    stream::Epoch epoch = to_epoch(record.current());
+    std::vector<SegmentId> sealed = to_ids(scale.sealed());
+    const auto add = [&](const std::vector<stream::Segment>& created) {
+        epoch = stream::epoch_after(epoch, sealed, created, scale.created_ms() + std::ssize(epochs));
+        epochs.push_back(to_record(epoch, sealed));
+    };
+    if (scale.has_barrier()) {
+        add({to_segment(scale.barrier())});
+        sealed = {to_segment(scale.barrier()).id};
+    }
+    add(to_segments(scale.created()));
+    return epochs;
 }
 
 }  // namespace millrace::controller::store

@@ -68,5 +68,8 @@ bool fits_config(const records::StreamRecord& record);
 void begin_scale(records::StreamRecord& record, const stream::ScalePlan& plan);
 // The epoch that a stream's running scale leads to. REQUIRES: record.has_scale().
 stream::Epoch epoch_of_scale(const records::StreamRecord& record);
+// The epochs that it adds, in full: that of its barrier if it has one, and the one that it leads to.
+// REQUIRES: record.has_scale().
+std::vector<records::EpochRecord> epochs_of_scale(const records::StreamRecord& record);
 
 }  // namespace millrace::controller::store

@@ -376,24 +376,28 @@ Task<Result<void>> StreamStore::update_with(StreamName name, StoredStream was, r
 
 Task<Result<void>> StreamStore::advance_epoch(StreamName name, StoredStream was, records::StreamRecord now) {
     const BucketedPath path = stream_path(name);
-    const auto over = static_cast<std::int32_t>(was.record.current().epoch());
-    const BucketedPath history = epoch_path(name, over);
+    std::vector<records::EpochRecord> past{was.record.current()};
+    if (was.record.scale().has_barrier()) past.push_back(epochs_of_scale(was.record).front());
     const bool intent_ends = now.intent_case() == records::StreamRecord::INTENT_NOT_SET;
     const bool shows_partitions = changes_topic(was.record, now);
     // The list of a new prelude lies in the first chunk.
-    const bool has_chunk = over == 0 && now.topic().has_prelude();
+    const bool has_first_chunk = now.topic().has_prelude();
     std::string value = stored(std::move(now));
     MR_CO_TRY_VOID(fits(path.node, value));
     MR_CO_TRY(const Check same, co_await same_node(name, path.node, was.created));
     std::vector<Operation> operations{same};
     operations.emplace_back(Set{path.node, std::move(value), was.version});
-    if (over % kEpochsPerChunk == 0 && !has_chunk) {
-        const std::int32_t chunk = over / kEpochsPerChunk;
-        if (chunk == kDirectChunks || (chunk > kDirectChunks && chunk % kChunksPerGroup == 0))
-            operations.emplace_back(Create{std::string{metadata::parent_of(history.bucket)}, ""});
-        operations.emplace_back(Create{history.bucket, ""});
+    for (const records::EpochRecord& epoch : past) {
+        const auto over = static_cast<std::int32_t>(epoch.epoch());
+        const BucketedPath history = epoch_path(name, over);
+        if (over % kEpochsPerChunk == 0 && (over > 0 || !has_first_chunk)) {
+            const std::int32_t chunk = over / kEpochsPerChunk;
+            if (chunk == kDirectChunks || (chunk > kDirectChunks && chunk % kChunksPerGroup == 0))
+                operations.emplace_back(Create{std::string{metadata::parent_of(history.bucket)}, ""});
+            operations.emplace_back(Create{history.bucket, ""});
+        }
+        operations.emplace_back(Create{history.node, stored(to_history(epoch))});
     }
-    operations.emplace_back(Create{history.node, stored(to_history(was.record.current()))});
     if (intent_ends) operations.emplace_back(Remove{intent_path(name).node});
     if (shows_partitions && !MR_MUTANT("topic.partitions_keep_version"))
         co_return co_await change_topic(name, std::move(operations), Purpose::kMakesRoom);

@@ -52,7 +52,9 @@ Task<Result<std::vector<stream::Successor>>> SuccessorIndex::find(StreamName nam
         }
     }
 
-    const std::int32_t last = std::min(newest, chunk->first + kEpochsPerChunk);
+    // The two epochs of a running scale with a barrier may both lie beyond the current chunk.
+    const std::int32_t next_chunk = chunk->first + kEpochsPerChunk;
+    const std::int32_t last = next_chunk > stream->current_epoch() ? newest : next_chunk;
     auto life = chunk->segments.find(segment);
     while (chunk->last() < last &&
            (life == chunk->segments.end() ? chunk->last() < born : life->second.sealed_in == 0)) {
@@ -98,7 +100,9 @@ Task<Result<void>> SuccessorIndex::extend(StreamName name, SharedStream stream, 
     MR_CO_TRY(scale.created, co_await created_in_epoch(store_, name, stream, epoch));
     // A published scale never changes, so the index may keep it.
     std::vector<SegmentId> sealed;
-    if (epoch > stream->current_epoch()) {
+    if (epoch > stream->current_epoch() + 1) {
+        sealed = {to_segment(stream->record.scale().barrier()).id};
+    } else if (epoch > stream->current_epoch()) {
         sealed = to_ids(stream->record.scale().sealed());
     } else {
         MR_CO_TRY(const auto record, co_await store_.epoch_record(name, stream, epoch));

@@ -201,6 +201,7 @@ TopicSettings settings_of(const records::TopicRecord& topic) {
 PartitionSettings partition_settings(const records::TopicRecord& topic) {
     PartitionSettings settings = to_partition_settings(settings_of(topic), topic.settings_version());
     settings.kafka_hash = topic.kafka_hash();
+    settings.enforces_hash = topic.enforces_hash();
     return settings;
 }
 

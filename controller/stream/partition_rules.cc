@@ -171,12 +171,15 @@ std::vector<CutEntry> advance_head(const Cut& head, const std::vector<Segment>& 
             entries.push_back({*segment, std::max({may_go.position, offsets[segment->id], std::int64_t{0}})});
         } else if (!taken.covers(keys)) {
             // Not every client can begin at a cut in which a segment waits, so a predecessor stays if one is left.
-            const auto predecessor = std::find_if(passed.rbegin(), passed.rend(), [&](const Segment* one) {
-                const KeyRange shared{std::max(one->range.low, keys.low), std::min(one->range.high, keys.high)};
-                return shared.low < shared.high && !taken.covers(shared);
-            });
-            if (predecessor != passed.rend()) {
-                held.insert((*predecessor)->id);
+            const std::size_t held_before = held.size();
+            KeySet covered = taken;
+            for (auto one = passed.rbegin(); one != passed.rend() && !covered.covers(keys); ++one) {
+                const KeyRange shared{std::max((*one)->range.low, keys.low), std::min((*one)->range.high, keys.high)};
+                if (shared.low >= shared.high || covered.covers(shared)) continue;
+                held.insert((*one)->id);
+                covered.add(shared);
+            }
+            if (held.size() > held_before) {
                 entries.clear();
                 passed.clear();
                 taken = {};

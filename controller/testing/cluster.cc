@@ -300,7 +300,9 @@ void Cluster::check_order(const std::string& what) {
     ASSERT_TRUE(parsed.ok());
     const std::optional<records::StreamRecord> stored = record(parsed->stream);
     ASSERT_TRUE(stored.has_value()) << what << " without a record of the stream";
-    if (verb == "seal" && stored->state() == records::StreamRecord::SCALING) {
+    if (stored->scale().has_barrier() && store::to_segment(stored->scale().barrier()).id == parsed->segment) {
+        EXPECT_FALSE(stored->scale().published()) << what << " when writers could find the barrier";
+    } else if (verb == "seal" && stored->state() == records::StreamRecord::SCALING) {
         EXPECT_TRUE(stored->scale().published()) << what << " before its successors could be found";
         const auto going = store::to_ids(stored->scale().sealed());
         EXPECT_NE(std::find(going.begin(), going.end(), parsed->segment), going.end()) << what;

@@ -170,7 +170,8 @@ Task<Result<Progress>> Steps::partition(StreamName name, store::StoredStream str
 
 Task<Result<void>> Steps::show_partitions(StreamName name, store::StoredStream was, records::StreamRecord& now) {
     store::adopt_partitions(now);
-    if (was.record.has_topic()) co_return ok();
+    if (was.record.has_topic() && !was.record.scale().has_barrier()) co_return ok();
+    if (was.record.has_topic()) co_return co_await note_ends(name, was.record.topic().partitions_size(), now);
     const auto shared = std::make_shared<const store::StoredStream>(was);
     MR_CO_TRY(const stream::Cut head, co_await store::accepted_cut(store_, name, shared, was.record.head()));
     MR_CO_TRY(const std::vector<stream::Segment> kept, co_await store::kept_segments(store_, name, shared, head));
@@ -186,6 +187,23 @@ Task<Result<void>> Steps::show_partitions(StreamName name, store::StoredStream w
     std::vector<records::PreludePageRecord> pages = store::number_prelude(*now.mutable_topic(), old);
     if (pages.empty()) co_return ok();
     co_return co_await store_.write_prelude(std::move(name), std::move(was), std::move(pages));
+}
+
+// The old segments are sealed, and no writer knows the new number of partitions yet. So in a partition, the records
+// that a writer has placed by the old number lie before these ends, and the others behind them.
+Task<Result<void>> Steps::note_ends(StreamName name, int count, records::StreamRecord& now) {
+    if (now.topic().growths().empty()) co_return Error{ErrorCode::kCorrupt, "the planned topic lacks its growth"};
+    const std::vector<SegmentId> current = store::segment_for_each_partition(now);
+    std::vector<std::int64_t> ends(static_cast<std::size_t>(count));
+    const auto measure = [&](std::size_t index) -> Task<Result<void>> {
+        MR_CO_TRY(ends[index], co_await segments_.query_partition(segment_name(name, current[index]),
+                                                                  {wire::PartitionQuery::Kind::kEnd},
+                                                                  Deadline::after(runtime_.clock, kMeasureTimeout)));
+        co_return ok();
+    };
+    MR_CO_TRY_VOID(co_await for_each_at_once(runtime_.executor, ends.size(), measure, kMeasuredAtOnce));
+    now.mutable_topic()->mutable_growths()->rbegin()->mutable_ends()->Assign(ends.begin(), ends.end());
+    co_return ok();
 }
 
 Task<Result<void>> Steps::cut_partitions(StreamName name, const records::StreamRecord& record) {

@@ -140,6 +140,9 @@ Task<Result<void>> Steps::create_and_update(StreamName name, std::vector<stream:
             co_return Error{ErrorCode::kVersionMismatch, "stream '" + name.to_string() + "' has changed meanwhile"};
     }
     Result<void> done = co_await create_segments(name, segments, was.record, std::move(tickets));
+    // No writer knows the barrier before this update, so it stays empty.
+    if (done && was.record.scale().has_barrier())
+        done = co_await seal_segments(name, {store::to_segment(was.record.scale().barrier()).id});
     if (done) done = co_await store_.update(name, std::move(was), std::move(now), intent);
     if (!done) (void)co_await delete_strays(name, created, std::move(segments));
     co_return done;
@@ -176,6 +179,7 @@ Task<Result<Progress>> Steps::scale(StreamName name, store::StoredStream stream)
                             "'millrace transaction abort --kafka' ends an abandoned one"};
         }
         std::vector<stream::Segment> successors = store::to_segments(stream.record.scale().created());
+        if (now.scale().has_barrier()) successors.push_back(store::to_segment(now.scale().barrier()));
         // This publishes the successors to clients. Only then may the old segments be sealed.
         now.mutable_scale()->set_published(may_seal);
         if (!may_seal) now.mutable_scale()->set_waits(true);
@@ -193,9 +197,8 @@ Task<Result<Progress>> Steps::scale(StreamName name, store::StoredStream stream)
         co_return moved_on(co_await store_.update(name, std::move(stream), std::move(now), Intent::kAsItIs),
                            Progress::more());
     }
-    const stream::Epoch epoch = store::epoch_of_scale(stream.record);
-    MR_CO_TRY_VOID(stream::check_tiles(epoch.segments));
-    *now.mutable_current() = store::to_record(epoch, sealed);
+    *now.mutable_current() = store::epochs_of_scale(stream.record).back();
+    MR_CO_TRY_VOID(stream::check_tiles(store::to_segments(now.current().segments())));
     now.clear_intent();
     change_state(now, StreamRecord::ACTIVE);
     if (goes && now.partitioning().has_scale()) now.clear_partitioning();

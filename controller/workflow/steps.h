@@ -86,6 +86,8 @@ private:
     Task<Result<Progress>> partition(StreamName name, store::StoredStream stream);
     // Gives `now` the planned topic. For a stream that was none, it first lists the sealed segments of `was`.
     Task<Result<void>> show_partitions(StreamName name, store::StoredStream was, records::StreamRecord& now);
+    // Notes in the topic's newest growth where its first `count` partitions end.
+    Task<Result<void>> note_ends(StreamName name, int count, records::StreamRecord& now);
     Task<Result<Progress>> truncate(StreamName name, store::StoredStream stream);
     Task<Result<Progress>> seal(StreamName name, store::StoredStream stream);
     Task<Result<Progress>> remove(StreamName name, store::StoredStream stream);

@@ -185,7 +185,7 @@ private:
 
     // With Kafka's hash, new partitions move the keys. A mark from before does not say which events it stands for.
     Task<Result<void>> check_older_partitions() {
-        if (!layout_.keys) co_return ok();
+        if (!layout_.keys || !layout_.keys->has_kafka_hash()) co_return ok();
         for (StreamEpoch epoch = since_; epoch < layout_.keys->epoch; epoch = next(epoch)) {
             const auto segments = co_await client_.controller.epoch_segments(request_.stream, epoch);
             if (!segments) co_return segments.error().is(ErrorCode::kNotFound) ? truncated() : segments.error();
