@@ -32,7 +32,7 @@ std::string conversion_notice(const StreamName& name, std::int32_t partitions, c
         "bytes.\n"
         "  They get an event above 8 MiB as an empty value.\n"
         "  Writers and readers go on as after a scale, but byte streams and synchronizers cannot use a topic.\n"
-        "  A routing key that is not valid UTF-8 moves, so its new events may be read before its old ones.\n"
+        "  They may get the new events of a key that is not valid UTF-8 before its old ones, because it moves.\n"
         "  New transactions wait until the open ones have ended, for at most 30 seconds.\n"
         "  A partition has at most 64 segments, and all of them share one core.";
     if (change.containers < change.containers_before) {
@@ -64,8 +64,8 @@ void add_topic_creation_options(CLI::App& command, TopicWords& words) {
     add_set_option(command, words)->needs(partitions);
     command
         .add_option("--hash", words.hash,
-                    "Choose each key's partition as Kafka's Java producer does (kafka), or by its position (millrace, "
-                    "the default)")
+                    "How writers choose a key's partition: kafka as Kafka's Java producer does, or millrace as "
+                    "Pravega's writers do (kafka)")
         ->check(CLI::IsMember({"kafka", "millrace"}))
         ->type_name("NAME")
         ->needs(partitions);
@@ -110,7 +110,7 @@ int create_topic(const CommandLine& line, const std::string& text, const TopicWo
     if (!name) return fail_usage(line, name.error());
     const auto settings = parse_settings(words);
     if (!settings) return fail_usage(line, settings.error());
-    TopicConfig wanted{.partitions = words.partitions, .stream = config, .kafka_hash = words.hash == "kafka"};
+    TopicConfig wanted{.partitions = words.partitions, .stream = config, .kafka_hash = words.hash != "millrace"};
     for (const auto& [setting, value] : *settings) wanted.settings.emplace(setting, value.value_or(""));
 
     const auto client = connect(line);
@@ -130,11 +130,12 @@ Result<void> set_partitions(const CommandLine& line, const StreamName& name, Str
     MR_TRY(const PartitionChange change, streams.set_partitions(name, words.partitions, true));
     if (change.partitions_before == words.partitions) return ok();
     if (change.partitions_before > 0) {
-        remark(line,
-               "keys change their partition now, so Kafka's consumers may get a key's new records before its old "
-               "ones. Other readers may too, if a Kafka producer writes that key, or the topic has Kafka's hash. "
-               "In a queue with key order, a key that moves can be at two workers. On a compacted topic, its old value "
-               "stays in the old partition, even after a tombstone in the new one");
+        remark(
+            line,
+            "keys change their partition now. Kafka's consumers, except share consumers with key order, may get a "
+            "key's new records before its old ones. So may all readers if a Kafka producer writes that key before it "
+            "learns of the change. On a compacted topic, the key's old value stays in the old partition, even after a "
+            "tombstone in the new one");
     } else {
         remark(line, conversion_notice(name, words.partitions, change));
         if (!words.confirmed) MR_TRY_VOID(ask_to_confirm("Make it a topic?"));

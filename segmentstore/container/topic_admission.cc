@@ -22,6 +22,10 @@ namespace {
 
 constexpr std::size_t kTopicAppendBytesMax = kMaxOperationBytes - kAppendHeadBytes - kStampFrameBytes;
 
+constexpr const char* kIgnoresHash =
+    "the topic has Kafka's hash, which this writer ignores, so a key would land in two partitions. Write with a "
+    "current Millrace client or a Kafka producer, or create the topic with 'millrace stream create --hash millrace'";
+
 // Returns why a stream client may not append these frames, or nullptr.
 const char* events_problem(const Result<ScannedFrames>& frames, TopicRole role, const Partition* partition) {
     const auto is_clients = [](const FrameHead& head) {
@@ -147,12 +151,9 @@ AppendOutcome TopicAdmission::append_events(const std::shared_ptr<Segment>& segm
     const Partition* const partition = table_.topics().admitted.find_relative(segment->name);
     if (const char* problem = events_problem(frames, state.role, partition))
         return {.status = Status::kInvalidArgument, .depends_on = Lsn{}, .problem = problem};
-    if (!is_large && bytes > 0 && ignores_hash(writer, partition) && partition->spec.settings.compacts) {
-        return {.status = Status::kInvalidArgument,
-                .depends_on = Lsn{},
-                .problem =
-                    "the topic is compacted and has Kafka's hash, which this writer ignores, so its records would not "
-                    "replace those of their keys. Upgrade the client"};
+    if (!is_large && bytes > 0 && ignores_hash(writer, partition) &&
+        (partition->spec.settings.enforces_hash || partition->spec.settings.compacts)) {
+        return {.status = Status::kInvalidArgument, .depends_on = Lsn{}, .problem = kIgnoresHash};
     }
     if (const auto refused = host_.refusal()) return {*refused, Lsn{}, 0};
     if (!is_large && bytes > 0 && ignores_hash(writer, partition) &&

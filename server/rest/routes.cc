@@ -80,7 +80,7 @@ constexpr Route kRoutes[] = {
     {"GET", "/api/v1/tables", search_tables, "scope search offset limit"},
     {"GET", "/api/v1/tables/{scope}/{table}", describe_table},
     {"GET", "/api/v1/tables/{scope}/{table}/entries", list_table_entries, "prefix from limit max_bytes"},
-    {"POST", "/api/v1/topics/{scope}", create_topic, "", "name partitions settings"},
+    {"POST", "/api/v1/topics/{scope}", create_topic, "", "name partitions settings hash"},
     {"GET", "/api/v1/topics/{scope}/{stream}", describe_topic},
     {"GET", "/api/v1/topics/{scope}/{stream}/offsets", find_records, "at"},
     {"POST", "/api/v1/topics/{scope}/{stream}/partitions", set_partitions, "", "partitions convert"},

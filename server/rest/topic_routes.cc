@@ -30,7 +30,11 @@ Result<TopicSettingChanges> topic_settings_in(const Body& settings) {
 Answer create_topic(Call& call) {
     MR_CO_TRY(const std::string name, text_in(call.body, "name"));
     MR_CO_TRY(const std::int64_t partitions, number_in(call.body, "partitions", 1, kMaxPartitions, std::nullopt));
-    TopicConfig config{.partitions = static_cast<std::int32_t>(partitions), .kafka_hash = false};
+    TopicConfig config{.partitions = static_cast<std::int32_t>(partitions)};
+    if (const Body* const hash = field_of(call.body, "hash")) {
+        if (*hash != "kafka" && *hash != "millrace") co_return bad_input("hash must be kafka or millrace");
+        config.kafka_hash = *hash == "kafka";
+    }
     if (const Body* const settings = field_of(call.body, "settings")) {
         MR_CO_TRY(const TopicSettingChanges given, topic_settings_in(*settings));
         for (const auto& [setting, value] : given) {

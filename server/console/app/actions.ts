@@ -105,6 +105,7 @@ export function createTopic(inScope: string, scopes: string[]): void {
   const name = textInput("topic", { maxlength: 249, autofocus: scope.value !== "" });
   const partitions = numberInput("partitions", 1, PARTITIONS_MAX);
   const cleanup = select("cleanup", { delete: "Every record", compact: "The newest record of each key" });
+  const hash = select("hash", { kafka: "As Kafka's Java producer does", millrace: "As Pravega's writers do" });
   confirmChange({
     title: "Create a topic",
     content: [
@@ -112,6 +113,7 @@ export function createTopic(inScope: string, scopes: string[]): void {
       h("div", { class: "pair" }, field("Scope", scope), field("Name", name, "Letters, digits and . _ -")),
       field("Partitions", partitions, "You can add some later, but never remove one."),
       field("Keep", cleanup),
+      field("Place keys", hash, "Millrace's writers follow this choice, which cannot change later."),
     ],
     verb: "Create topic",
     async apply() {
@@ -119,6 +121,7 @@ export function createTopic(inScope: string, scopes: string[]): void {
       const made = await api.createTopic(scope.value, {
         name: name.value,
         partitions: partitions.valueAsNumber,
+        hash: hash.value,
         settings,
       });
       location.hash = streamLink(made.scope, made.stream);

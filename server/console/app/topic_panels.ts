@@ -16,7 +16,7 @@ function addPartitions(stream: Stream, present: number): void {
   const total = numberInput("partitions", present + 1, PARTITIONS_MAX);
   confirmChange({
     title: `Add partitions to ${fullName(stream)}?`,
-    content: field("New total", total, "It can never fall. Keys move to other partitions, which breaks their order."),
+    content: field("New total", total, "It can never fall. Keys move, which breaks their order for Kafka's clients."),
     verb: "Add partitions",
     typeToConfirm: fullName(stream),
     async apply() {

@@ -56,7 +56,9 @@ class TopicTest(SystemTest):
         self.assertNotIn("topic", listed["plain"])
         self.assertRegex(self.out("stream", "list"), rb"TOPIC +PARTITIONS +OFFSETS\n.* my_topic +3 +10\n.* - +- +-\n")
         self.out("stream", "seal", TOPIC)
-        self.assertRegex(self.out("stream", "describe", TOPIC), rb"topic my_topic: 3 partitions\nPARTITION +SEGMENT")
+        self.assertRegex(
+            self.out("stream", "describe", TOPIC), rb"topic my_topic: 3 partitions\n.*Kafka's hash\nPARTITION"
+        )
         self.assertEqual(self.offsets(), (150, 160))
         self.out("stream", "delete", TOPIC)
         self.assertNotIn(b"TOPIC", self.out("stream", "list"))
