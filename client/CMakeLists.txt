@@ -19,7 +19,7 @@ millrace_library(client
     segment/segment_pool.cc state/revisioned_segment.cc state/state_log.cc streams/saved_position.cc
     streams/segment_questions.cc streams/stream_admin.cc streams/stream_cut.cc streams/stream_manager.cc
     streams/stream_storage.cc streams/topic_calls.cc
-    synchronizer/synchronizer.cc table/calls.cc table/iterator.cc table/layout.cc table/table_core.cc
+    synchronizer/synchronizer.cc table/batcher.cc table/calls.cc table/iterator.cc table/layout.cc table/table_core.cc
     table/table_manager.cc table/values.cc transaction/transaction_batches.cc transaction/transaction_calls.cc
     transaction/transaction_core.cc transaction/transaction_id.cc transaction/transactional_writer.cc writer/block.cc writer/event_writer.cc
     writer/large_event.cc writer/record_frames.cc writer/segment_writer.cc writer/staging.cc writer/successor_finder.cc

@@ -9,6 +9,9 @@ namespace millrace::client::table {
 
 namespace {
 
+// A caller often wants only the first entries, so the pages of a partition begin small and double.
+constexpr std::int32_t kFirstPageEntries = 16;
+
 // REQUIRES: a greater key of this length exists.
 std::string key_after(std::string key) {
     const std::size_t length = key.size();
@@ -23,7 +26,7 @@ public:
     MergingIterator(std::shared_ptr<TableCore> core, std::vector<Span> spans, bool keys_only)
         : core_{std::move(core)},
           keys_only_{keys_only},
-          page_entries_{std::clamp(8192 / static_cast<std::int32_t>(spans.size() + 1), 4, 1024)} {
+          page_entries_max_{std::clamp(8192 / static_cast<std::int32_t>(spans.size() + 1), 4, 1024)} {
         for (Span& span : spans) drained_.push_back(std::make_unique<Cursor>(Cursor{std::move(span), {}}));
     }
 
@@ -64,6 +67,7 @@ private:
         Span unread;
         std::vector<TableEntry> page;  // in descending order
         bool ended = false;
+        std::int32_t page_entries = kFirstPageEntries;
     };
 
     static bool later(const std::unique_ptr<Cursor>& a, const std::unique_ptr<Cursor>& b) {
@@ -73,7 +77,9 @@ private:
     Task<Result<void>> fetch(Cursor& cursor) {
         // If a refill fails for one cursor, the other cursors keep the pages that they got.
         if (cursor.ended || !cursor.page.empty()) co_return ok();
-        MR_CO_TRY(cursor.page, co_await core_->page(cursor.unread, page_entries_, keys_only_));
+        const std::int32_t count = std::min(cursor.page_entries, page_entries_max_);
+        MR_CO_TRY(cursor.page, co_await core_->page(cursor.unread, count, keys_only_));
+        cursor.page_entries = 2 * count;
         std::string last = cursor.unread.to;
         if (!cursor.page.empty()) last = cursor.page.back().key.primary + cursor.page.back().key.secondary;
         cursor.ended = last == cursor.unread.to;
@@ -84,7 +90,7 @@ private:
 
     const std::shared_ptr<TableCore> core_;
     const bool keys_only_;
-    const std::int32_t page_entries_;
+    const std::int32_t page_entries_max_;
     std::vector<std::unique_ptr<Cursor>> heap_;  // the smallest key on top
     std::vector<std::unique_ptr<Cursor>> drained_;
 };

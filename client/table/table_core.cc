@@ -4,15 +4,18 @@
 #include <algorithm>
 
 #include "common/runtime/at_once.h"
-#include "common/telemetry/log.h"
+#include "common/runtime/mutant.h"
+#include "common/wire/table_ticket.h"
 
 namespace millrace::client::table {
 
-static bool expects_a_version(const wire::Message& update) {
+template <class Request>
+static bool is_safe_to_repeat(const Request& request) {
     const auto has_version = [](const wire::TableKey& key) { return key.version >= 0; };
-    if (const auto* const put = std::get_if<wire::UpdateTableEntries>(&update))
-        return std::ranges::any_of(put->entries, has_version, &wire::TableEntry::key);
-    return std::ranges::any_of(std::get<wire::RemoveTableKeys>(update).keys, has_version);
+    if constexpr (std::is_same_v<Request, wire::UpdateTableEntries>)
+        return std::ranges::any_of(request.entries, has_version, &wire::TableEntry::key);
+    if constexpr (std::is_same_v<Request, wire::RemoveTableKeys>) return std::ranges::any_of(request.keys, has_version);
+    return true;
 }
 
 bool SendWindow::try_take(std::size_t bytes) {
@@ -35,7 +38,12 @@ template <class Request>
 Task<Result<wire::Message>> TableCore::ask(SegmentId partition, Request request, wire::FrameType success,
                                            std::size_t update_bytes) {
     request.segment = segment_name(stream_, partition);
-    return send({partition, success, update_bytes, [request = std::move(request)](wire::RequestId id) mutable {
+    // A ticket takes the token of the update that follows it.
+    const bool updates = update_bytes > 0 || std::is_same_v<Request, wire::GetSegmentAttribute>;
+    const Permission permission = updates ? Permission::kReadUpdate : Permission::kRead;
+    const bool may_repeat = is_safe_to_repeat(request) || MR_MUTANT("tables.repeat_blindly");
+    return send({partition, success, update_bytes, permission, may_repeat,
+                 [request = std::move(request)](wire::RequestId id) mutable {
                      request.request_id = id;
                      return wire::Message{request};
                  }});
@@ -51,26 +59,28 @@ Task<Result<wire::Message>> TableCore::send(Call call) {
         if (call.update_bytes > 0) ++updates_sent;
         return call.make(id);
     };
-    const Permission permission = call.update_bytes > 0 ? Permission::kReadUpdate : Permission::kRead;
     for (;;) {
         if (!window_.try_take(call.update_bytes)) co_await window_.take(call.update_bytes);
         retry.trying();
-        auto reply = co_await client_.pool.call(stream_, call.partition, make, retry, options_.timeout, permission);
+        auto reply =
+            co_await client_.pool.call(stream_, call.partition, make, retry, options_.timeout, call.permission);
         window_.give_back(call.update_bytes);
-        const bool is_done = reply && wire::type_of(*reply) == call.success;
-        if (is_done && updates_sent > 1 && !expects_a_version(call.make(0)))
-            MR_LOG_WARN("a repeated update may have overwritten a later one", {"table", layout_.name.to_string()});
-        if (is_done) co_return reply;
+        const auto* const changed = reply ? std::get_if<wire::TableChanged>(&*reply) : nullptr;
+        if (changed != nullptr && changed->is_outdated && updates_sent > 1)
+            co_return unknown_outcome("its reply was lost, and the store has forgotten the request");
+        if (reply && wire::type_of(*reply) == call.success) co_return reply;
         if (reply) co_return refusal(*reply, updates_sent > 1);
         // The store has refused this attempt, so only earlier ones may have taken effect.
         if (reply.error().is(ErrorCode::kNoSpace) && !is_worth_retry(reply.error())) --updates_sent;
-        const auto pause = retry.failed(std::move(reply).error(), subject());
+        const auto pause = retry.failed(reply.error(), subject());
         if (!pause) {
             const Error& last = pause.error();
             if (updates_sent <= 0) co_return Error{last}.not_applied();
             co_return Error{last.code(), last.detail() + ". The update may have taken effect", Fate::kUnknown}.because(
                 last.reason());
         }
+        if (updates_sent > 0 && !call.may_repeat)
+            co_return unknown_outcome(reply.error().detail() + ", and this server cannot recognise a repeated update");
         co_await sleep_for(client_.runtime.clock, *pause);
     }
 }
@@ -80,16 +90,8 @@ Error TableCore::refusal(const wire::Message& reply, bool maybe_applied) const {
     const bool key_missing = std::holds_alternative<wire::TableKeyDoesNotExist>(reply);
     if (key_missing || std::holds_alternative<wire::TableKeyBadVersion>(reply)) {
         // kVersionMismatch would make a read-modify-write loop apply its change a second time.
-        if (maybe_applied) {
-            return {ErrorCode::kUnavailable,
-                    subject() +
-                        ": the outcome of the update is unknown: its reply was lost, and its condition no longer "
-                        "holds. Read the key to find out",
-                    fate};
-        }
-        return {ErrorCode::kVersionMismatch,
-                subject() + (key_missing ? ": the key does not exist"
-                                         : ": the key exists, and its version is not the expected one")};
+        if (maybe_applied) return unknown_outcome("its reply was lost, and its condition no longer holds");
+        return mismatch(key_missing);
     }
     if (std::holds_alternative<wire::NoSuchSegment>(reply))
         return {ErrorCode::kNotFound, subject() + " was deleted", fate};
@@ -104,20 +106,53 @@ Error TableCore::refusal(const wire::Message& reply, bool maybe_applied) const {
     return {ErrorCode::kInternal, subject() + ": " + error->message, Fate::kUnknown};
 }
 
+Error TableCore::mismatch(bool key_missing) const {
+    return {ErrorCode::kVersionMismatch,
+            subject() + (key_missing ? ": the key does not exist"
+                                     : ": the key exists, and its version is not the expected one")};
+}
+
+Error TableCore::unknown_outcome(const std::string& why) const {
+    return {ErrorCode::kUnavailable,
+            subject() + ": the outcome of the update is unknown: " + why + ". Read the key to find out",
+            Fate::kUnknown};
+}
+
 Error TableCore::malformed_reply() const {
     return {ErrorCode::kBadRequest, subject() + ": the segment store's reply does not match the request",
             Fate::kUnknown};
 }
 
 Task<Result<std::optional<TableEntry>>> TableCore::get(Batch key) {
-    const wire::TableKey& wanted = key.entries.front().key;
+    MR_CO_TRY(auto found, co_await get_all(key.partition, {key.entries.front().key}));
+    co_return std::move(found.front());
+}
+
+Task<Result<std::vector<std::optional<TableEntry>>>> TableCore::get_all(SegmentId partition,
+                                                                        std::vector<wire::TableKey> keys) {
     wire::ReadTable request;
-    request.keys = {wanted};
-    MR_CO_TRY(const auto reply, co_await ask(key.partition, std::move(request), wire::TableRead::kType));
+    request.keys = keys;
+    MR_CO_TRY(const auto reply, co_await ask(partition, std::move(request), wire::TableRead::kType));
     const auto& entries = std::get<wire::TableRead>(reply).entries;
-    if (entries.size() != 1 || entries.front().key.key != wanted.key) co_return malformed_reply();
-    if (entries.front().key.version < 0) co_return std::optional<TableEntry>{};
-    co_return std::optional{layout_.entry(key.partition, entries.front())};
+    if (entries.size() != keys.size()) co_return malformed_reply();
+    std::vector<std::optional<TableEntry>> found(keys.size());
+    for (std::size_t i = 0; i < keys.size(); ++i) {
+        if (entries[i].key.key != keys[i].key) co_return malformed_reply();
+        if (entries[i].key.version >= 0) found[i] = layout_.entry(partition, entries[i]);
+    }
+    co_return found;
+}
+
+Task<Result<std::optional<std::int64_t>>> TableCore::ticket(SegmentId partition) {
+    const wire::GetSegmentAttribute request{0, "", wire::table_ticket_attribute(), ""};
+    MR_CO_TRY(const auto reply, co_await ask(partition, request, wire::SegmentAttribute::kType));
+    const std::int64_t value = std::get<wire::SegmentAttribute>(reply).value;
+    co_return value >= 0 ? std::optional{value} : std::nullopt;
+}
+
+Task<Result<wire::TableChanged>> TableCore::change(SegmentId partition, wire::ChangeTable request, std::size_t bytes) {
+    MR_CO_TRY(auto reply, co_await ask(partition, std::move(request), wire::TableChanged::kType, bytes));
+    co_return std::move(std::get<wire::TableChanged>(reply));
 }
 
 Task<Result<std::vector<TableVersion>>> TableCore::put(Batch batch) {

@@ -29,11 +29,23 @@ public:
 
     const Layout& layout() const { return layout_; }
     const Home& home() const { return client_.home; }
+    ClientCore& client() const { return client_; }
+    const TableOptions& options() const { return options_; }
+    std::string subject() const { return "table " + layout_.name.to_string(); }
 
     // The errors are those that millrace/table.h lists.
     Task<Result<std::optional<TableEntry>>> get(Batch key);
+    // kInvalidArgument: the values exceed one reply.
+    Task<Result<std::vector<std::optional<TableEntry>>>> get_all(SegmentId partition, std::vector<wire::TableKey> keys);
+    // Returns nothing if the store takes no ChangeTable.
+    Task<Result<std::optional<std::int64_t>>> ticket(SegmentId partition);
+    // If the reply is outdated, the request has certainly changed nothing.
+    Task<Result<wire::TableChanged>> change(SegmentId partition, wire::ChangeTable request, std::size_t bytes);
+    // These two use Pravega's requests. They send one again only if it expects a version, which never returns.
     Task<Result<std::vector<TableVersion>>> put(Batch batch);
     Task<Result<void>> remove(Batch batch);
+    // The error of an update whose condition does not hold.
+    Error mismatch(bool key_missing) const;
     // Returns about `count` entries from the start of the span, in order. The result is empty only if the span is.
     Task<Result<std::vector<TableEntry>>> page(Span span, std::int32_t count, bool keys_only);
     Task<Result<std::uint64_t>> size();
@@ -43,6 +55,8 @@ private:
         SegmentId partition;
         wire::FrameType success;
         std::size_t update_bytes = 0;  // 0 for a read
+        Permission permission = Permission::kRead;
+        bool may_repeat = true;
         std::function<wire::Message(wire::RequestId)> make;
     };
 
@@ -51,8 +65,8 @@ private:
                                     std::size_t update_bytes = 0);
     Task<Result<wire::Message>> send(Call call);
     Error refusal(const wire::Message& reply, bool maybe_applied) const;
+    Error unknown_outcome(const std::string& why) const;
     Error malformed_reply() const;
-    std::string subject() const { return "table " + layout_.name.to_string(); }
 
     ClientCore& client_;
     SendWindow& window_;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/table/table_manager.h"
 
+#include "client/table/batcher.h"
 #include "client/table/calls.h"
 #include "client/table/iterator.h"
 
@@ -8,16 +9,30 @@ namespace millrace::client::table {
 
 namespace {
 
-// Counts a table's asynchronous requests. Any thread.
+using Kind = Batcher::Kind;
+
+// Counts a table's asynchronous requests, and hands them to the client's thread. Any thread.
 class InFlight {
 public:
-    // Counts the request in any case. Returns false if the table is closed.
-    bool enter(std::size_t bytes, bool may_block) {
+    struct Request {
+        Kind kind;
+        Result<Batch> batch;
+        Batcher::Done done;
+    };
+
+    // Returns true if the caller must post a call of take(). The requests that arrive until then share that wake-up.
+    bool enter(Request request, std::size_t bytes, bool may_block) {
         const MutexLock lock{mutex_};
         while (may_block && full()) changed_.wait(mutex_);
         ++requests_;
         bytes_ += bytes;
-        return !closed_;
+        if (closed_) request.batch = Error{ErrorCode::kClosed, "the table is closed"};
+        arrived_.push_back(std::move(request));
+        return arrived_.size() == 1;
+    }
+    std::vector<Request> take() {
+        const MutexLock lock{mutex_};
+        return std::exchange(arrived_, {});
     }
     void leave(std::size_t bytes) {
         const MutexLock lock{mutex_};
@@ -40,6 +55,7 @@ private:
 
     Mutex mutex_;
     Condition changed_;
+    std::vector<Request> arrived_ MR_GUARDED_BY(mutex_);
     std::size_t requests_ MR_GUARDED_BY(mutex_) = 0;
     std::size_t bytes_ MR_GUARDED_BY(mutex_) = 0;
     bool closed_ MR_GUARDED_BY(mutex_) = false;
@@ -47,6 +63,9 @@ private:
 
 class OpenTable final : public Table, public KeptAfterFork<OpenTable> {
 public:
+    using Found = std::optional<TableEntry>;
+    using Versions = std::vector<TableVersion>;
+
     explicit OpenTable(std::shared_ptr<TableCore> core) : core_{std::move(core)} {}
     ~OpenTable() override {
         in_flight_->close();
@@ -55,21 +74,19 @@ public:
 
     TableConfig config() const override { return layout().config; }
 
-    Result<std::optional<TableEntry>> get(const TableKey& key) override {
-        return run(&TableCore::get, layout().batch(key));
-    }
+    Result<Found> get(const TableKey& key) override { return run<Found>(Kind::kGet, layout().batch(key)); }
     Result<TableVersion> put(const TableKey& key, std::string_view value, TableVersion expected) override {
-        MR_TRY(const auto versions, run(&TableCore::put, layout().batch(key, value, expected)));
+        MR_TRY(const auto versions, run<Versions>(Kind::kPut, layout().batch(key, value, expected)));
         return versions.front();
     }
     Result<void> remove(const TableKey& key, TableVersion expected) override {
-        return run(&TableCore::remove, layout().batch(key, {}, expected));
+        return run<void>(Kind::kRemove, layout().batch(key, {}, expected));
     }
-    Result<std::vector<TableVersion>> put_all(const std::vector<TablePut>& batch) override {
-        return run(&TableCore::put, layout().batch(batch));
+    Result<Versions> put_all(const std::vector<TablePut>& batch) override {
+        return run<Versions>(Kind::kPut, layout().batch(batch));
     }
     Result<void> remove_all(const std::vector<TableRemoval>& batch) override {
-        return run(&TableCore::remove, layout().batch(batch));
+        return run<void>(Kind::kRemove, layout().batch(batch));
     }
     Result<std::unique_ptr<TableIterator>> scan(const TableScan& scan) override { return make_iterator(core_, scan); }
     Result<std::uint64_t> size() override {
@@ -77,13 +94,13 @@ public:
     }
 
     void get_async(const TableKey& key, Done<std::optional<TableEntry>> done) override {
-        start(&TableCore::get, layout().batch(key), std::move(done));
+        start(Kind::kGet, layout().batch(key), std::move(done));
     }
     void put_async(const std::vector<TablePut>& batch, Done<std::vector<TableVersion>> done) override {
-        start(&TableCore::put, layout().batch(batch), std::move(done));
+        start(Kind::kPut, layout().batch(batch), std::move(done));
     }
     void remove_async(const std::vector<TableRemoval>& batch, Done<void> done) override {
-        start(&TableCore::remove, layout().batch(batch), std::move(done));
+        start(Kind::kRemove, layout().batch(batch), std::move(done));
     }
     Result<void> wait() override {
         MR_TRY_VOID(check_not_forked());
@@ -94,38 +111,49 @@ public:
     }
 
 private:
-    template <class T>
-    using Operation = Task<Result<T>> (TableCore::*)(Batch);
-
     const Layout& layout() const { return core_->layout(); }
 
     template <class T>
-    Result<T> run(Operation<T> operation, Result<Batch> batch) {
-        if (!batch) return std::move(batch).error();
-        return block_on<T>(core_->home(), [&] { return (*core_.*operation)(std::move(*batch)); });
+    static Result<T> result_of(Result<Batcher::Outcome> outcome) {
+        if (!outcome) return std::move(outcome).error();
+        if constexpr (std::is_same_v<T, Found>)
+            return std::move(outcome->entry);
+        else if constexpr (std::is_same_v<T, Versions>)
+            return std::move(outcome->versions);
+        else
+            return ok();
     }
 
     template <class T>
-    void start(Operation<T> operation, Result<Batch> batch, Done<T> done) {
+    Result<T> run(Kind kind, Result<Batch> batch) {
+        if (!batch) return std::move(batch).error();
+        return result_of<T>(
+            block_on<Batcher::Outcome>(core_->home(), [&] { return batcher_->run(kind, std::move(*batch)); }));
+    }
+
+    template <class T>
+    void start(Kind kind, Result<Batch> batch, Done<T> done) {
         if (ForkWatch::is_child()) return done ? done(forked_error()) : void();
         const std::size_t bytes = batch ? batch->bytes : 0;
-        if (!in_flight_->enter(bytes, !core_->home().is_here()))
-            batch = Error{ErrorCode::kClosed, "the table is closed"};
-        spawn(core_->home().executor,
-              [core = core_, in_flight = in_flight_, operation, bytes, batch = std::move(batch),
-               done = std::move(done)]() mutable -> Task<void> {
-                  if (batch) {
-                      Result<T> result = co_await (*core.*operation)(std::move(*batch));
-                      if (done) done(std::move(result));
-                  } else if (done) {
-                      done(std::move(batch).error());
-                  }
-                  done = nullptr;  // its captures must be gone when wait() returns
-                  in_flight->leave(bytes);
-              });
+        auto finish = [in_flight = in_flight_, bytes,
+                       done = std::move(done)](Result<Batcher::Outcome> outcome) mutable {
+            if (done) done(result_of<T>(std::move(outcome)));
+            done = nullptr;  // its captures must be gone when wait() returns
+            in_flight->leave(bytes);
+        };
+        if (!in_flight_->enter({kind, std::move(batch), std::move(finish)}, bytes, !core_->home().is_here())) return;
+        post(core_->home().executor, [in_flight = in_flight_, batcher = batcher_] {
+            for (InFlight::Request& request : in_flight->take()) {
+                if (request.batch)
+                    batcher->start(request.kind, std::move(*request.batch), std::move(request.done));
+                else
+                    request.done(std::move(request.batch).error());
+            }
+        });
     }
 
     const std::shared_ptr<TableCore> core_;
+    const std::shared_ptr<Batcher> batcher_ = std::make_shared<Batcher>(core_);
     const std::shared_ptr<InFlight> in_flight_ = std::make_shared<InFlight>();
 };
 

@@ -120,9 +120,8 @@ struct TableOptions {
 //   kTooLarge         a value or a batch exceeds its limit
 //   kNotFound         the table was deleted; this object never reaches a new table of the same name
 //   kUnavailable      the timeout has passed, or the outcome is unknown
-// The client repeats a request whose reply is lost. If the condition then fails, the first attempt may be the reason,
-// so the error is kUnavailable with Fate::kUnknown: read the key to find out. An update that expects an entry's version
-// takes effect at most once. Any other update may take effect twice.
+// The client repeats a request whose reply is lost, and an update still takes effect at most once. After an error with
+// Fate::kUnknown, read the key to find out whether it has.
 class Table {
 public:
     // Rejects new requests and waits for those in flight.
@@ -148,9 +147,9 @@ public:
     virtual Result<std::uint64_t> size() = 0;
 
     // The functions below start a request and return. They block while 1,024 requests or 64 MiB are in flight, except
-    // in a callback. Requests in flight take effect in any order.
-    // The table calls `done` exactly once, on the client's thread, with the result or any error. It must not block, but
-    // it may start further requests.
+    // in a callback. Requests in flight take effect in any order, and those that wait for one partition travel
+    // together. The table calls `done` exactly once, on the client's thread, with the result or any error. It must not
+    // block, but it may start further requests.
     template <class T>
     using Done = std::function<void(Result<T>)>;
     virtual void get_async(const TableKey& key, Done<std::optional<TableEntry>> done) = 0;

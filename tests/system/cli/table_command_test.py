@@ -166,9 +166,9 @@ class CutFrame(Direction):
 
 
 class LostFrameTest(TableCase):
-    UPDATE, UPDATED = 74, 75
+    UPDATE, UPDATED = 230, 231
 
-    def test_only_a_lost_reply_to_a_conditional_put_leaves_its_outcome_unknown(self):
+    def test_a_put_takes_effect_once_although_a_frame_is_lost(self):
         proxy = FrameProxy("127.0.0.2")
         self.addCleanup(proxy.close)
         proxy.requests, proxy.replies = CutFrame(), CutFrame()
@@ -176,13 +176,13 @@ class LostFrameTest(TableCase):
 
         proxy.replies.cut_next(self.UPDATED)
         put = self.done(self.table("put", "k", "1", "--output", "json"))
-        self.assertIn("may have overwritten a later one", put.err)
+        self.assertEqual((put.err, json.loads(put.out)["version"][-2:]), ("", ":0"))
         proxy.requests.cut_next(self.UPDATE)
         put = self.done(self.table("put", "k", "2", "--if-version", json.loads(put.out)["version"], "--output", "json"))
         self.assertEqual(put.err, "")
         version = json.loads(put.out)["version"]
         proxy.replies.cut_next(self.UPDATED)
-        self.refused(self.table("put", "k", "3", "--if-version", version), 1, "the outcome of the update is unknown")
+        self.assertRegex(self.out("put", "k", "3", "--if-version", version), rb":2$")
         self.assertEqual(self.out("get", "k"), b"3\n")
         self.assertEqual((proxy.requests.cuts, proxy.replies.cuts), (1, 2))
 
