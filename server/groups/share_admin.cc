@@ -65,7 +65,9 @@ Task<Result<void>> GroupAdmin::check_settings(const Caller& caller, Request& req
         const Result<TopicHandle> target = co_await shared_.topics.find(scope, value);
         if (!target && !target.error().is(ErrorCode::kNotFound) && !target.error().is(ErrorCode::kInUse))
             co_return target.error();
-        if (!target || value_of((*target)->settings, groups::kTakesDeadLettersSetting) != "true") {
+        // As in Kafka, the topic may be created later. Dying records wait for it.
+        if (target ? value_of((*target)->settings, groups::kTakesDeadLettersSetting) != "true"
+                   : target.error().is(ErrorCode::kInUse)) {
             co_return Error{ErrorCode::kInvalidArgument, "cannot write dead letters to '" + value +
                                                              "'. It must be a topic with the setting " +
                                                              groups::kTakesDeadLettersSetting + "=true"};

@@ -159,6 +159,23 @@ TEST_P(KafkaAccess, APrefixReachesOnlyItsOwnSpelling) {
     }
 }
 
+TEST_P(KafkaAccess, AFetchSessionBelongsToItsUserAndEndsWithItsFirstConnection) {
+    start_secure();
+    Client& first = connect_as("admin");
+    ASSERT_EQ(create(first, "a_b").error_code, Code::kNone);
+    FetchRequest request = fetch_request("a_b", 0, 0);
+    request.session_epoch = 0;
+    request.session_id = call<FetchResponse>(first, request).session_id;
+    request.session_epoch = 1;
+    EXPECT_EQ(call<FetchResponse>(connect_as("ann"), request).error_code, Code::kFetchSessionIdNotFound);
+    Client& second = connect_as("admin");
+    EXPECT_EQ(call<FetchResponse>(second, request).error_code, Code::kNone);
+    world_.run([&] { return first.close(); });
+    world_.run_for(1s);
+    request.session_epoch = 2;
+    EXPECT_EQ(call<FetchResponse>(second, request).error_code, Code::kFetchSessionIdNotFound);
+}
+
 TEST_P(KafkaAccess, ChecksALoginAgain) {
     start_secure();
     ASSERT_EQ(create(connect_as("admin"), "a_b").error_code, Code::kNone);

@@ -187,7 +187,8 @@ TEST_P(KafkaEstate, ASessionRepeatsRecordsAndErrorsUntilTheClientMovesOn) {
     EXPECT_EQ(fetch(*client_, request).error_code, Code::kUnknownTopicOrPartition);
 
     EXPECT_EQ(call<FetchResponse>(*client_, request).error_code, Code::kInvalidFetchSessionEpoch);
-    EXPECT_EQ(call<FetchResponse>(connect(), request).error_code, Code::kFetchSessionIdNotFound);
+    // A proxy may send each request on another connection.
+    for (int i = 0; i < 3; ++i) EXPECT_EQ(fetch(connect(), in_session()).error_code, Code::kUnknownTopicOrPartition);
     request.session_epoch = -1;
     EXPECT_EQ(call<FetchResponse>(*client_, request).session_id, 0);
     EXPECT_EQ(call<FetchResponse>(*client_, in_session()).error_code, Code::kFetchSessionIdNotFound);

@@ -37,6 +37,11 @@ Deadline Exchange::deadline_of(std::int32_t timeout_ms) const {
     return Deadline::after(clock(), std::clamp<std::chrono::milliseconds>(timeout_ms * 1ms, 2s, 2min));
 }
 
+std::chrono::milliseconds Exchange::wait_of(std::int32_t max_wait_ms, std::chrono::milliseconds most) const {
+    if (const auto left = home_.login.lifetime(); left.count() > 0) most = std::min(most, left);
+    return std::clamp(std::chrono::milliseconds{max_wait_ms}, {}, most);
+}
+
 Task<ClusterMap> Exchange::cluster() const {
     ClusterMap map = (co_await shared().control.cluster()).for_kafka_clients();
     if (home_.listener.empty()) co_return map;

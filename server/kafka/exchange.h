@@ -23,8 +23,6 @@
 
 namespace millrace::kafka::port {
 
-struct ShareSession;
-
 struct FoundTopic {
     TopicHandle topic{};  // null after a failure
     Failure failure{};
@@ -44,8 +42,8 @@ public:
         RefusedBatches& refused;
         Misdirections& misdirections;
         Backlog& backlog;
-        FetchSession& fetch_session;
-        ShareSession& share_session;
+        FetchConnection& fetches;
+        ShareConnection& shares;
         MonotonicTime opened;         // the connection
         const std::string& listener;  // empty: the first
         std::deque<Bytes>& unread;    // the received frames that have not begun
@@ -62,8 +60,8 @@ public:
     Login& login() const { return home_.login; }
     RefusedBatches& refused_batches() const { return home_.refused; }
     Misdirections& misdirections() const { return home_.misdirections; }
-    FetchSession& fetch_session() const { return home_.fetch_session; }
-    ShareSession& share_session() const { return home_.share_session; }
+    FetchConnection& fetch_connection() const { return home_.fetches; }
+    ShareConnection& share_connection() const { return home_.shares; }
     MonotonicTime connected_at() const { return home_.opened; }
     MonotonicTime received_at() const { return received_at_; }
     // The client may have sent the request as early as this.
@@ -77,6 +75,8 @@ public:
     Clock& clock() const { return home_.loop.runtime.clock; }
     // Turns a request's timeout into a deadline. Some clients send 0, and still expect the work to be done.
     Deadline deadline_of(std::int32_t timeout_ms) const;
+    // How long a request may wait for records. It gets none that are written after its user's token has expired.
+    std::chrono::milliseconds wait_of(std::int32_t max_wait_ms, std::chrono::milliseconds most) const;
 
     // The cluster with the addresses of this connection's listener. A node without that listener counts as absent.
     // Every address in a reply must come from here.
@@ -111,6 +111,7 @@ public:
     Task<void> run_on(Loop& place, Work work);
     // Cancels the subrequests that run now, and all later ones. The session calls this when the connection ends.
     void cancel();
+    bool is_cancelled() const { return is_cancelled_; }
 
     // The connection's next request, if it has arrived and has the same call and version. It stays the next one while
     // this Produce has the turn, and does not call pay().

@@ -187,8 +187,7 @@ Task<FetchResponse> Fetching::run() {
     // A request of a few bytes may stand for a large session.
     if (!exchange_.holds_memory() && !co_await exchange_.reserve(session_.partitions.size() * sizeof(Place)))
         co_return FetchResponse{};
-    wait_ = std::clamp(std::chrono::milliseconds{request_.max_wait_ms}, {},
-                       exchange_.holds_memory() ? kLargeFetchWaitMax : kFetchWaitMax);
+    wait_ = exchange_.wait_of(request_.max_wait_ms, exchange_.holds_memory() ? kLargeFetchWaitMax : kFetchWaitMax);
     if (wait_ >= kLargeFetchWaitMax && session_.partitions.size() >= kWideFetch)
         began_ -= began_.time_since_epoch() % kFetchBeat;
     const std::vector<Group> groups = co_await find_partitions();
@@ -468,7 +467,7 @@ FetchResponse Fetching::reply() {
     FetchResponse response{.throttle_time_ms = exchange_.throttle_time_ms(), .session_id = session_.id};
     std::size_t bytes = 0;
     std::uint32_t last_topic = UINT32_MAX;
-    std::vector<std::size_t>& passed_over = exchange_.fetch_session().passed_over;
+    std::vector<std::size_t>& passed_over = exchange_.fetch_connection().passed_over;
     for (std::size_t place = 0; place < places_.size(); ++place) {
         Place& one = places_[place];
         FetchSession::Wanted& wanted = session_.partitions[place];
@@ -521,32 +520,47 @@ FetchResponse Fetching::reply() {
 
 Task<FetchResponse> serve(Exchange& exchange, FetchRequest request) {
     const auto refusal = [&](Code code) { return FetchResponse{.error_code = exchange.note({code})}; };
-    FetchSession& kept = exchange.fetch_session();
-    std::vector<std::size_t> overdue = std::exchange(kept.passed_over, {});
-    if (kept.answered >= exchange.clock().now() - kSlowConsumerPause) overdue.clear();
+    FetchConnection& connection = exchange.fetch_connection();
+    std::vector<std::size_t> overdue = std::exchange(connection.passed_over, {});
+    if (connection.answered >= exchange.clock().now() - kSlowConsumerPause) overdue.clear();
+    auto& table = exchange.port().fetch_sessions;
+    const auto key_of = [&caller = exchange.caller()](std::int32_t id) {
+        return KeptFetchSession::Key{caller.scope, caller.name(), id};
+    };
+    auto kept = request.session_id == 0 ? nullptr : table.find(key_of(request.session_id));
     const bool continues = request.session_epoch != -1 && request.session_epoch != 0;
-    if (continues && (kept.id == 0 || kept.id != request.session_id)) co_return refusal(Code::kFetchSessionIdNotFound);
-    if (continues && kept.epoch != request.session_epoch) co_return refusal(Code::kInvalidFetchSessionEpoch);
-    if (!continues && (request.session_epoch == 0 || kept.id == request.session_id)) kept = {};
-    if (request.session_epoch == 0)
-        kept.id = 1 + static_cast<std::int32_t>(exchange.loop().runtime.random.next() % INT32_MAX);
+    FetchSession session;
+    if (continues) {
+        const Code code = kept ? kept->take(request.session_epoch, session) : Code::kFetchSessionIdNotFound;
+        if (code != Code::kNone) co_return refusal(code);
+    } else {
+        table.remove(std::exchange(kept, nullptr));
+    }
+    if (request.session_epoch == 0) {
+        table.remove(connection.opened.lock());
+        do session.id = 1 + static_cast<std::int32_t>(exchange.loop().runtime.random.next() % INT32_MAX);
+        while (table.find(key_of(session.id)));
+        connection.opened = kept = std::make_shared<KeptFetchSession>(key_of(session.id));
+        table.put(kept);
+    }
 
-    FetchSession single;
-    FetchSession* session = request.session_epoch == -1 ? &single : &kept;
-    session->update(request);
-    session->epoch = session->epoch % INT32_MAX + 1;
-    if (session == &kept && !kept.fit_into(exchange.port().session_memory)) {
-        // With the id 0, the client names all its partitions again.
-        single = std::exchange(kept, {});
-        single.id = 0;
-        session = &single;
+    session.update(request);
+    session.epoch = session.epoch % INT32_MAX + 1;
+    if (kept && !session.fit_into(exchange.port().session_memory)) {
+        table.remove(kept);
         if (continues) co_return refusal(Code::kFetchSessionIdNotFound);
+        // With the id 0, the client names all its partitions again.
+        session.id = 0;
     }
     request.topics.clear();
     request.forgotten_topics_data.clear();
-    Fetching fetching{exchange, request, *session, std::move(overdue)};
+    Fetching fetching{exchange, request, session, std::move(overdue)};
     FetchResponse response = co_await fetching.run();
-    kept.answered = exchange.clock().now();
+    if (session.id == 0)
+        table.remove(kept);
+    else
+        kept->put(std::move(session));
+    connection.answered = exchange.clock().now();
     co_return response;
 }
 

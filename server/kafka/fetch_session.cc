@@ -90,4 +90,17 @@ bool FetchSession::fit_into(MemoryBudget& budget) {
     return !!grant;
 }
 
+Code KeptFetchSession::take(std::int32_t epoch, FetchSession& session) {
+    const MutexLock lock{mutex_};
+    if (!session_ || session_->epoch != epoch) return Code::kInvalidFetchSessionEpoch;
+    session = std::move(*session_);
+    session_.reset();
+    return Code::kNone;
+}
+
+void KeptFetchSession::put(FetchSession session) {
+    const MutexLock lock{mutex_};
+    session_ = std::move(session);
+}
+
 }  // namespace millrace::kafka::port

@@ -1,14 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The partitions that a consumer fetches. A connection may keep them as a fetch session, so that requests and replies
-// name only what has changed (docs/internals/decisions/topic-reads.md).
-// Thread rule: the session's loop. The subrequests of a Fetch may read it.
+// The partitions that a consumer fetches. The node may keep them as a fetch session, so that requests and replies name
+// only what has changed (docs/internals/decisions/topic-reads.md).
 #pragma once
 
 #include <cstdint>
+#include <memory>
+#include <optional>
 #include <string>
+#include <tuple>
 #include <vector>
 
+#include "common/base/mutex.h"
 #include "common/kafka/messages/records.h"
 #include "common/runtime/memory_budget.h"
 
@@ -21,6 +24,7 @@ struct PartitionEnds {
     bool operator==(const PartitionEnds&) const = default;
 };
 
+// Thread rule: the loop of the Fetch that has it. The subrequests of that Fetch may read it.
 struct FetchSession {
     struct Wanted {
         std::uint32_t topic = 0;  // its place in `topics`
@@ -43,8 +47,31 @@ struct FetchSession {
     std::vector<std::string> topics;
     std::vector<Wanted> partitions;  // in the order of their turns
     MemoryBudget::Grant grant;
-    MonotonicTime answered = MonotonicTime::max();  // the connection's last Fetch, with or without a session
-    std::vector<std::size_t> passed_over;           // hashes of some places that it left to the storage
+};
+
+// Holds a session between its requests. Thread rule: any loop.
+class KeptFetchSession {
+public:
+    using Key = std::tuple<std::string, std::string, std::int32_t>;  // the scope, the user and the id
+
+    explicit KeptFetchSession(Key its_key) : key{std::move(its_key)} {}
+
+    // Moves the session out, unless it expects another epoch, or another Fetch has it.
+    Code take(std::int32_t epoch, FetchSession& session);
+    void put(FetchSession session);
+
+    const Key key;
+
+private:
+    Mutex mutex_;
+    std::optional<FetchSession> session_ MR_GUARDED_BY(mutex_);
+};
+
+// What one connection knows about its Fetches. Thread rule: its loop.
+struct FetchConnection {
+    std::weak_ptr<KeptFetchSession> opened;         // ends with the connection, or when that opens another
+    MonotonicTime answered = MonotonicTime::max();  // its last Fetch, with or without a session
+    std::vector<std::size_t> passed_over;           // hashes of some places that this left to the storage
 };
 
 }  // namespace millrace::kafka::port

@@ -158,7 +158,6 @@ TEST_P(KafkaGroupHeartbeats, SettingsAreCheckedAndMayPrecedeTheGroup) {
                                                           {"share.record.lock.duration.ms", "999"},
                                                           {kTarget, "t"},
                                                           {kTarget, "plain"},
-                                                          {kTarget, "missing"},
                                                           {kTarget, "other/dead"}})
         EXPECT_EQ(set(again, "g", name, value), Code::kInvalidConfig) << name << value;
     EXPECT_EQ(set(again, "g", kTarget, "dead"), Code::kNone);

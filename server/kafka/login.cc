@@ -66,7 +66,7 @@ Result<SaslToken> parse_sasl_token(std::string_view mechanism, std::string_view 
 
 Login::Login(PortLoop& home, transport::Connection& connection) : home_{home}, connection_{connection} {
     if (options_.authenticator == nullptr) return;
-    among_strangers_ = home_.strangers.insert(home_.strangers.end(), &connection_);
+    become_stranger();
     connection_.distrust([&connection](const transport::FrameView&) {
         connection.shut({ErrorCode::kTooLarge, connection.peer() + " sent a large request before its login"});
         return false;
@@ -77,8 +77,16 @@ Login::~Login() {
     if (among_strangers_) home_.strangers.erase(*among_strangers_);
 }
 
+bool Login::has_expired() const {
+    return caller_ && caller_->identity && caller_->identity->expires &&
+           clock_.wall_now() >= *caller_->identity->expires;
+}
+
+void Login::become_stranger() { among_strangers_ = home_.strangers.insert(home_.strangers.end(), &connection_); }
+
 Task<Result<std::shared_ptr<const Caller>>> Login::caller() {
     if (awaits_token()) co_return refused(bad_login("the client has not finished its SASL login"));
+    if (has_expired()) co_return Error{ErrorCode::kClosed, "the token has expired"};
     if (!caller_) {
         const ByteStream& stream = connection_.stream();
         MR_CO_TRY_VOID(co_await log_in(
@@ -182,17 +190,22 @@ std::chrono::milliseconds Login::lifetime() const {
 Task<Result<void>> Login::watch() {
     while (!is_stopped_) {
         const std::uint64_t version = options_.authenticator->version();
-        if (clock_.now() < check_at_ && (!caller_ || version == checked_version_)) {
+        if (clock_.now() < check_at_ && (among_strangers_ || version == checked_version_)) {
             co_await changed_.wait_until(clock_, std::min<MonotonicTime>(check_at_, clock_.now() + kLookEvery));
             continue;
         }
         if (!caller_)
             co_return bad_login("the client has not logged in within " + counted(kStrangerLife.count(), "second"));
+        if (among_strangers_) break;
         const std::shared_ptr<const Caller> checked = caller_;
-        // Java's client renews its token only before a request, so an idle connection ends here in normal use.
-        if (clock_.wall_now() >= checked->identity->expires.value_or(WallTime::max())) break;
         Result<auth::Identity> identity = co_await options_.authenticator->check_again(checked->credentials);
         if (caller_ != checked) continue;  // the client has logged in again meanwhile
+        // Java's client renews its token only before a request, and a worker's locks would end with the connection.
+        if (has_expired()) {
+            check_at_ = clock_.now() + kExpiredLife;
+            become_stranger();
+            continue;
+        }
         // A request that waits, such as a Fetch, has passed the old rules.
         if (!identity || auth::withdraws(checked->identity->user->rules, identity->user->rules)) {
             MR_LOG_INFO("closing a Kafka connection whose user has changed", {"user", checked->name()},

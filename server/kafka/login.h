@@ -32,6 +32,8 @@ Result<SaslToken> parse_sasl_token(std::string_view mechanism, std::string_view 
 class Login {
 public:
     static constexpr std::chrono::seconds kStrangerLife{20};
+    // The longest lock of a queue.
+    static constexpr std::chrono::hours kExpiredLife{1};
     // For a change of the users or the keys.
     static constexpr std::chrono::seconds kLookEvery{2};
 
@@ -41,7 +43,7 @@ public:
     ~Login();
 
     // Returns the caller of a request that needs a login. A client certificate logs in here.
-    // Errors: those of Authenticator::authenticate().
+    // Errors: those of Authenticator::authenticate(); kClosed once the token has expired.
     Task<Result<std::shared_ptr<const Caller>>> caller();
 
     std::vector<std::string> mechanisms() const;
@@ -65,6 +67,8 @@ private:
     // `version` is the authenticator's, from before it checked the caller.
     Result<void> admit(Caller next, std::uint64_t version);
     void accept(Caller next, std::uint64_t version);
+    bool has_expired() const;
+    void become_stranger();
     Error refused(Error error) const;
 
     PortLoop& home_;
@@ -73,6 +77,7 @@ private:
     Clock& clock_ = loop_.runtime.clock;
     transport::Connection& connection_;
     std::shared_ptr<const Caller> caller_;  // null before the login
+    // Set before the login, and once the token has expired.
     std::optional<std::list<transport::Connection*>::iterator> among_strangers_;
     std::string mechanism_;  // set between a handshake and its token
     std::optional<auth::ScramDialogue> scram_;

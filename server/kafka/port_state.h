@@ -14,6 +14,8 @@
 #include "common/transport/connection.h"
 #include "server/kafka/layout_cache.h"
 #include "server/kafka/port_metrics.h"
+#include "server/kafka/session_table.h"
+#include "server/kafka/share_session.h"
 #include "server/kafka/watched_partitions.h"
 
 namespace millrace::kafka::group_service {
@@ -56,6 +58,8 @@ struct PortState {
     MemoryBudget fetch_memory{shared.options.memory_bytes / 12};
     MemoryBudget session_memory{shared.options.memory_bytes / 24};
     MemoryBudget expansion_memory{std::min(shared.options.memory_bytes / 15, kExpansionsMax* kExpansionBytes)};
+    SessionTable<KeptFetchSession> fetch_sessions;
+    SessionTable<ShareSession> share_sessions;
     // Large replies to Metadata without their correlation ids. A key has everything that its reply depends on.
     Mutex encoded_mutex;
     Recent<std::string, Bytes> encoded_metadata MR_GUARDED_BY(encoded_mutex){shared.options.memory_bytes / 64};

@@ -63,7 +63,10 @@ Task<void> Session::run() {
     if (const Result<void> served = co_await serve_frames(); !served) report(served.error());
     end_after_drain();
     co_await gate_.close();
-    co_await end_share_session(home_.port, share_session_);
+    home_.port.fetch_sessions.remove(fetches_.opened.lock());
+    for (const auto& opened : shares_.opened) {
+        if (auto session = opened.lock()) co_await end_share_session(home_.port, std::move(session));
+    }
     co_await connection_.close();
 }
 
@@ -119,7 +122,7 @@ Task<Result<void>> Session::begin(Bytes frame) {
     loop_.shard.pressure().delayed_bytes += ahead;
     Exchange& exchange =
         exchanges_.emplace_back(Exchange::Home{home_.port, loop_, login_, limits_, changed_, refused_, misdirections_,
-                                               backlog_, fetch_session_, share_session_, opened_, listener_, unread_},
+                                               backlog_, fetches_, shares_, opened_, listener_, unread_},
                                 std::move(request->header), std::move(caller));
     if (MR_MUTANT("kafka.produce_out_of_turn")) exchange.has_turn_ = false;
     const Executor& executor =

@@ -12,7 +12,6 @@
 
 #include "server/kafka/dispatch.h"
 #include "server/kafka/exchange.h"
-#include "server/kafka/share_session.h"
 
 namespace millrace::kafka::port {
 
@@ -58,8 +57,8 @@ private:
     Backlog backlog_{connection_};
     std::size_t bytes_ahead_ = 0;  // of the Produce requests that wait for the turn
     Misdirections misdirections_;
-    FetchSession fetch_session_;
-    ShareSession share_session_;
+    FetchConnection fetches_;
+    ShareConnection shares_;
     std::deque<Bytes> unread_;
     std::deque<Exchange> exchanges_;  // whose replies are not queued yet, oldest first
     bool is_stopped_ = false;

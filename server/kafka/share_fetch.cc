@@ -10,6 +10,7 @@
 #include "common/runtime/at_once.h"
 #include "common/runtime/crossing.h"
 #include "common/runtime/mutant.h"
+#include "segmentstore/groups/topic_ids.h"
 #include "server/kafka/group_requests.h"
 #include "server/kafka/handlers.h"
 #include "server/kafka/share_session.h"
@@ -36,6 +37,9 @@ constexpr std::chrono::milliseconds kUnsentRenewEvery{100};
 constexpr std::size_t kShareBytesMax = 8 << 20;
 // With its entry in the queue.
 constexpr std::size_t kSharedPartitionBytes = 192;
+constexpr std::size_t kShareSessionBytes = 1024;
+// Kafka's limit for a whole broker.
+constexpr std::size_t kSessionsOfConnectionMax = 2000;
 
 Failure check_acknowledgements(const std::vector<AcknowledgementBatch>& batches, bool may_renew) {
     std::int64_t next = 0;
@@ -75,8 +79,8 @@ public:
 private:
     struct Part {
         QueueName name{};
-        ShareSession::Wanted* wanted = nullptr;
-        bool is_named = false;  // by this request
+        ShareSession::Wanted wanted{};  // as the session had it when this request began
+        bool is_named = false;          // by this request
         bool is_fetched = false;
         std::vector<AcknowledgementBatch> batches{};
         bool must_step = false;  // for those, or to close the session
@@ -95,9 +99,14 @@ private:
     };
 
     bool closes() const { return request_.share_session_epoch == -1; }
-    bool wants_more() const { return records_left_ > 0 && (bytes_ == 0 || bytes_ < bytes_max_); }
+    bool wants_more() const {
+        return records_left_ > 0 && (bytes_ == 0 || bytes_ < bytes_max_) && !session_->has_ended;
+    }
+    bool may_be_stale() const { return !is_current_ && session_->repeats_records; }
+    Task<Failure> open_session(ShareSession::Key key);
     Task<Failure> enter_session();
     Task<FoundTopic> find_topic(TopicId id);
+    bool update_session();
     Task<Failure> find_parts();
     Task<void> set_limits();
     Task<void> pass(Subrequest& subrequest, Stop& stop);
@@ -111,13 +120,17 @@ private:
 
     Exchange& exchange_;
     ShareFetchRequest request_;
-    ShareSession& session_ = exchange_.share_session();
+    ShareConnection& connection_ = exchange_.share_connection();
+    std::shared_ptr<ShareSession> session_;
+    std::chrono::milliseconds lock_{0};
+    MonotonicTime served_at_{};  // when the member last got records
     const bool is_fetch_ = exchange_.header().call == Call::kShareFetch;
     const Holder holder_ = holder_of(request_.member_id.value_or(""));
     std::map<std::pair<TopicId, std::int32_t>, Part> parts_;
     std::vector<Stop> stops_;
     std::optional<segmentstore::Permit> permit_;
     std::size_t records_left_ = 0;
+    std::size_t paced_ = 0;  // the most records in key order
     std::size_t bytes_max_ = 0;
     std::size_t bytes_ = 0;
     int misses_left_ = 8;  // each unknown id costs a question to the metadata store
@@ -127,7 +140,31 @@ private:
     bool has_failure_ = false;
     bool is_cancelled_ = false;
     bool is_overtaken_ = false;
+    bool is_current_ = false;  // the request cannot stem from an earlier session
 };
+
+Task<Failure> Sharing::open_session(ShareSession::Key key) {
+    for (const ShareTopic& topic : request_.topics) {
+        if (std::ranges::any_of(topic.partitions, [](const auto& one) { return !one.acknowledgement_batches.empty(); }))
+            co_return Failure{Code::kInvalidRequest, "the first request of a session cannot acknowledge"};
+    }
+    PortState& port = exchange_.port();
+    std::erase_if(connection_.opened, [&key](const auto& one) {
+        const std::shared_ptr<ShareSession> session = one.lock();
+        return !session || session->key == key;
+    });
+    if (connection_.opened.size() >= kSessionsOfConnectionMax)
+        co_return Failure{Code::kShareSessionLimitReached, "one connection can open at most 2,000 share sessions"};
+    session_.reset(new ShareSession{std::move(key),
+                                    ++port.queues.last_session,
+                                    connection_.opened.empty(),
+                                    {SharePace{exchange_.clock().now()}, 1}});
+    connection_.opened.push_back(session_);
+    connection_.was_refused = false;
+    is_current_ = true;
+    if (auto replaced = port.share_sessions.put(session_)) co_await end_share_session(port, std::move(replaced));
+    co_return Failure{};
+}
 
 Task<Failure> Sharing::enter_session() {
     const std::string group = request_.group_id.value_or("");
@@ -138,70 +175,89 @@ Task<Failure> Sharing::enter_session() {
     if (Failure refused = check_group(exchange_, group, false)) co_return refused;
     const std::int32_t epoch = request_.share_session_epoch;
     if (epoch < -1 || (epoch == 0 && !is_fetch_)) co_return Failure{Code::kInvalidShareSessionEpoch};
-    if (epoch == 0) {
-        for (const ShareTopic& topic : request_.topics) {
-            if (std::ranges::any_of(topic.partitions,
-                                    [](const auto& one) { return !one.acknowledgement_batches.empty(); }))
-                co_return Failure{Code::kInvalidRequest, "the first request of a session cannot acknowledge"};
-        }
-        co_await end_share_session(exchange_.port(), session_);
-        session_ = {++exchange_.port().queues.last_session, exchange_.caller().scope, group, member};
-        session_.served_at = exchange_.clock().now();
-    }
-    if (session_.group != group || session_.member != member || session_.scope != exchange_.caller().scope)
+    ShareSession::Key key{exchange_.caller().scope, std::string{exchange_.caller().name()}, group, member};
+    if (epoch == 0) co_return co_await open_session(std::move(key));
+    session_ = exchange_.port().share_sessions.find(key);
+    // A request that its client has given up may run late, with the very epoch that the next session expects. Its
+    // verdict would free a key while the client has the record's second copy. Such a client sends nothing more on that
+    // connection, so a connection that goes on after a refusal has no such request left.
+    if (session_ && std::exchange(connection_.was_refused, false)) connection_.current = session_->number;
+    is_current_ = session_ &&
+                  (connection_.current == session_->number ||
+                   std::ranges::any_of(connection_.opened, [this](const auto& one) { return one.lock() == session_; }));
+    if (!session_ || may_be_stale()) {
+        connection_.was_refused = true;
         co_return Failure{Code::kShareSessionNotFound};
-    if (epoch != session_.epoch && !closes()) co_return Failure{Code::kInvalidShareSessionEpoch};
-    session_.epoch = session_.epoch % INT32_MAX + 1;
+    }
+    const MutexLock lock{session_->mutex};
+    std::int32_t& expected = session_->state.epoch;
+    if (epoch != expected && !closes()) co_return Failure{Code::kInvalidShareSessionEpoch};
+    expected = expected % INT32_MAX + 1;
     co_return Failure{};
 }
 
 Task<FoundTopic> Sharing::find_topic(TopicId id) {
     // The topic that has the request's highest partition has the others too. A queue notices its deletion.
-    const auto known = session_.partitions.find(std::prev(parts_.upper_bound({id, INT32_MAX}))->first);
-    Result<TopicHandle> topic = known != session_.partitions.end() ? known->second.topic : nullptr;
-    if (!*topic && misses_left_ > 0) topic = co_await exchange_.shared().topics.find(session_.scope, id);
+    Result<TopicHandle> topic = std::prev(parts_.upper_bound({id, INT32_MAX}))->second.wanted.topic;
+    if (!*topic && misses_left_ > 0) topic = co_await exchange_.shared().topics.find(session_->key.scope, id);
     if (!topic || !*topic) {
         --misses_left_;
         const bool is_final = !topic && topic.error().is(ErrorCode::kNotFound);
         co_return FoundTopic{.failure = {is_final ? Code::kUnknownTopicId : Code::kNotLeaderOrFollower}};
     }
     if (!exchange_.caller().identity) co_return FoundTopic{*topic};
-    const std::string resource = auth::stream_resource(session_.scope, topic.value()->name);
+    const std::string resource = auth::stream_resource(session_->key.scope, topic.value()->name);
     // The refusal's text would name the topic.
     co_return FoundTopic{*topic, {exchange_.need(Permission::kRead, resource, Code::kTopicAuthorizationFailed).code}};
 }
 
-Task<Failure> Sharing::find_parts() {
-    std::size_t count = session_.partitions.size();
-    for (const ShareTopic& topic : request_.topics) count += topic.partitions.size();
-    if (!co_await exchange_.reserve(count * (sizeof(Part) + session_.group.size() + session_.scope.size())))
-        co_return Failure{Code::kShareSessionLimitReached};
+// Adds and forgets the request's partitions, and makes the parts. Returns false if the session gets no memory.
+bool Sharing::update_session() {
+    const MutexLock lock{session_->mutex};
+    ShareSession::State& state = session_->state;
     for (ShareTopic& topic : request_.topics) {
         for (ShareTopic::Partition& partition : topic.partitions) {
             Part& part = parts_[{topic.topic_id, partition.partition_index}];
             part.is_named = true;
             std::ranges::move(partition.acknowledgement_batches, std::back_inserter(part.batches));
-            if (is_fetch_) session_.partitions[{topic.topic_id, partition.partition_index}].is_fetched = true;
+            if (is_fetch_) state.partitions[{topic.topic_id, partition.partition_index}].is_fetched = true;
         }
     }
     for (const ShareFetchRequest::Forgotten& topic : request_.forgotten_topics_data) {
         for (const std::int32_t index : topic.partitions) {
-            ShareSession::Wanted& wanted = session_.partitions[{topic.topic_id, index}];
+            ShareSession::Wanted& wanted = state.partitions[{topic.topic_id, index}];
             wanted.is_fetched = false;
-            if (!wanted.topic) session_.partitions.erase({topic.topic_id, index});
+            if (!wanted.topic) state.partitions.erase({topic.topic_id, index});
         }
     }
-    if (const std::size_t bytes = session_.partitions.size() * kSharedPartitionBytes; bytes > session_.grant.bytes()) {
-        session_.grant = {};
-        // The limit on connections bounds the small ones.
-        if (bytes > 4096 && !(session_.grant = exchange_.port().session_memory.try_take(bytes))) {
-            co_await end_share_session(exchange_.port(), session_);
-            co_return Failure{Code::kShareSessionLimitReached,
-                              "sessions have no more memory; raise kafka-memory-bytes"};
-        }
+    // The limit on connections bounds the small sessions that have a connection to themselves.
+    const ShareSession::Key& name = session_->key;
+    const std::size_t bytes = kShareSessionBytes + 2 * (name.group.size() + name.member.size()) +
+                              state.partitions.size() * kSharedPartitionBytes;
+    if (bytes > state.grant.bytes() && (bytes > 8192 || !session_->is_alone)) {
+        state.grant = {};
+        if (!(state.grant = exchange_.port().session_memory.try_take(bytes))) return false;
     }
-    for (const auto& [key, wanted] : session_.partitions) {
+    for (const auto& [key, wanted] : state.partitions) {
         if (closes() || (wanted.is_fetched && request_.max_records > 0)) parts_[key].is_fetched = !closes();
+        if (const auto part = parts_.find(key); part != parts_.end()) part->second.wanted = wanted;
+    }
+    return true;
+}
+
+Task<Failure> Sharing::find_parts() {
+    const ShareSession::Key& session = session_->key;
+    std::size_t count = 0;
+    {
+        const MutexLock lock{session_->mutex};
+        count = session_->state.partitions.size();
+    }
+    for (const ShareTopic& topic : request_.topics) count += topic.partitions.size();
+    if (!co_await exchange_.reserve(count * (sizeof(Part) + session.group.size() + session.scope.size())))
+        co_return Failure{Code::kShareSessionLimitReached};
+    if (!update_session()) {
+        co_await end_share_session(exchange_.port(), session_);
+        co_return Failure{Code::kShareSessionLimitReached, "sessions have no more memory; raise kafka-memory-bytes"};
     }
 
     FoundTopic found;
@@ -212,7 +268,7 @@ Task<Failure> Sharing::find_parts() {
             found = co_await find_topic(*id);
         }
         Target target{found, key.second};
-        part.name = {session_.scope, session_.group, target.topic, key.second};
+        part.name = {session.scope, session.group, target.topic, key.second};
         part.acknowledged = check_acknowledgements(part.batches, request_.is_renew_ack);
         if (part.acknowledged) part.batches.clear();
         part.must_step = !part.batches.empty() || closes();
@@ -220,9 +276,10 @@ Task<Failure> Sharing::find_parts() {
             fail(part, std::move(target.failure));
             continue;
         }
-        if (const auto known = session_.partitions.find(key); known != session_.partitions.end())
-            part.wanted = &known->second;
-        if (part.is_fetched) session_.partitions.at(key).topic = target.topic;
+        if (part.is_fetched && part.wanted.topic != target.topic) {
+            const MutexLock lock{session_->mutex};
+            session_->state.partitions[key].topic = target.topic;
+        }
         usable.push_back(&part);
     }
     // Each partition comes first equally often.
@@ -241,29 +298,27 @@ Task<Failure> Sharing::find_parts() {
     co_return Failure{};
 }
 
-// A member gets what it finishes in a second, so that slow work does not wait behind one worker while others are idle.
 Task<void> Sharing::set_limits() {
     const MonotonicTime now = exchange_.clock().now();
-    for (const auto& [key, part] : parts_) {
-        for (const auto& [first, last, types] : part.batches) {
-            if (request_.is_renew_ack) break;
-            session_.settled += std::min(last - first + 1, groups::kWindowRecordsMax);
-            session_.settled_at = now;
+    const auto asked = static_cast<std::size_t>(std::max(request_.max_records, 0));
+    {
+        const MutexLock lock{session_->mutex};
+        SharePace& pace = session_->state.pace;
+        for (const auto& [key, part] : parts_) {
+            for (const auto& [first, last, types] : part.batches) {
+                if (!request_.is_renew_ack)
+                    pace.note_settled(std::min(last - first + 1, groups::kWindowRecordsMax), now);
+            }
         }
-    }
-    if (request_.max_records <= 0 || stops_.empty()) co_return;
-    const auto asked = static_cast<std::size_t>(request_.max_records);
-    if (const std::int64_t settled = std::exchange(session_.settled, 0); settled > 0) {
-        const std::chrono::duration<double> period = std::min<groups::Time>(std::chrono::seconds{1}, session_.lock / 4);
-        const auto took = session_.settled_at - session_.served_at + std::chrono::microseconds{1};
-        const double paced = static_cast<double>(settled) * (period / took);
-        session_.records_max = static_cast<std::size_t>(
-            std::clamp(paced, 1.0, static_cast<double>(std::min(2 * session_.records_max, asked))));
+        lock_ = session_->state.lock;
+        served_at_ = pace.served_at();
+        if (asked == 0 || stops_.empty()) co_return;
+        paced_ = pace.next(asked, lock_);
     }
     // The size is not known yet, so the request only waits for earlier debts.
     permit_ = co_await exchange_.pay(RequestKind::kRead, {.read = 1}, 0, Deadline{now + std::chrono::seconds{1}});
     if (!permit_) co_return;
-    records_left_ = std::min(asked, session_.records_max);
+    records_left_ = asked;
     bytes_max_ = std::min(static_cast<std::size_t>(std::max(request_.max_bytes, 0)), kShareBytesMax);
     if (permit_->tenant) bytes_max_ = std::min<std::uint64_t>(bytes_max_, permit_->budget().read_per_second() / 8);
 }
@@ -278,15 +333,14 @@ Task<ShareFetchResponse> Sharing::run() {
     }
     co_await set_limits();
     const MonotonicTime began = exchange_.received_at();
-    MonotonicTime until =
-        began + std::clamp(std::chrono::milliseconds{request_.max_records > 0 ? request_.max_wait_ms : 0}, {},
-                           exchange_.holds_memory() ? kLargeShareWaitMax : kShareWaitMax);
+    MonotonicTime until = began + exchange_.wait_of(request_.max_records > 0 ? request_.max_wait_ms : 0,
+                                                    exchange_.holds_memory() ? kLargeShareWaitMax : kShareWaitMax);
     for (;;) {
         for (Stop& stop : stops_) {
             if (!wants_more() && std::ranges::none_of(stop.parts, &Part::must_step)) continue;
             co_await exchange_.run_on(*stop.loop, [&](Subrequest& subrequest) { return pass(subrequest, stop); });
         }
-        if (is_overtaken_) break;
+        if (is_overtaken_ || session_->has_ended) break;
         // The acknowledgements are applied by now, so a slow metadata store cannot make their locks expire.
         has_fresh_topics_ = std::exchange(needs_fresh_topics_, false) && bytes_ == 0;
         if (has_fresh_topics_) {
@@ -295,8 +349,8 @@ Task<ShareFetchResponse> Sharing::run() {
         }
         // franz-go fetches ahead, and its acknowledgements wait behind this request.
         if (holds_locks_)
-            until = std::min(
-                until, began + std::max<std::chrono::nanoseconds>((began - session_.served_at) / 4, kHolderWaitMin));
+            until =
+                std::min(until, began + std::max<std::chrono::nanoseconds>((began - served_at_) / 4, kHolderWaitMin));
         if (has_failure_) until = std::min(until, began + kShareErrorPause);
         if (bytes_ > 0 || is_cancelled_ || exchange_.clock().now() >= until || (!permit_ && !stops_.empty())) break;
         co_await wait(until);
@@ -307,11 +361,13 @@ Task<ShareFetchResponse> Sharing::run() {
             co_await exchange_.run_on(*stop.loop, [&](Subrequest& subrequest) { return sync(subrequest, stop); });
     }
     if (is_overtaken_) {
+        connection_.was_refused = true;
         co_await end_share_session(exchange_.port(), session_);
         co_return ShareFetchResponse{.error_code = exchange_.note({Code::kShareSessionNotFound})};
     }
     ShareFetchResponse response = reply();
-    if (closes()) co_await end_share_session(exchange_.port(), session_);
+    // This request may have attached a session that another connection has ended meanwhile.
+    if (closes() || session_->has_ended) co_await end_share_session(exchange_.port(), session_);
     co_return response;
 }
 
@@ -325,14 +381,14 @@ Task<void> Sharing::pass(Subrequest& subrequest, Stop& stop) {
         if (queue) {
             queue->use();
             if (is_overtaken_ |= is_overtaken(*part, *queue); is_overtaken_) co_return;
-            const bool has_records = part->is_fetched && queue->attach(holder_, session_.number) && wants_more();
+            const bool has_records = part->is_fetched && queue->attach(holder_, session_->number) && wants_more();
             if (part->must_step || has_records) {
                 failure = co_await queue->step(subrequest, deadline, part->depends_on, [&] {
                     // The queue may have opened only now.
                     if (is_overtaken_ |= is_overtaken(*part, *queue); is_overtaken_) return;
                     part->queue = queue;
                     stop.has_steps = true;
-                    session_.lock = queue->settings().lock;
+                    lock_ = queue->settings().lock;
                     if (std::exchange(part->must_step, false)) acknowledge(*part);
                     if (part->is_fetched && wants_more() && !subrequest.is_cancelled()) take(subrequest.loop(), *part);
                 });
@@ -340,6 +396,8 @@ Task<void> Sharing::pass(Subrequest& subrequest, Stop& stop) {
             if (!failure && part->is_fetched && part->taken.ranges.empty()) failure = queue->failure();
             holds_locks_ = holds_locks_ || queue->has_locks(holder_);
         }
+        // The topic was deleted after the session had found it.
+        if (failure.code == Code::kUnknownTopicOrPartition) failure.code = Code::kUnknownTopicId;
         if (failure) fail(*part, std::move(failure));
     }
     is_cancelled_ = subrequest.is_cancelled();
@@ -351,8 +409,9 @@ Task<void> Sharing::pass(Subrequest& subrequest, Stop& stop) {
 // copy would free the key while the client still has the second. So the session must end, which makes the client drop
 // that acknowledgement.
 bool Sharing::is_overtaken(const Part& part, const LiveQueue& queue) const {
-    return part.wanted != nullptr && part.wanted->has_given_records && !closes() && queue.has_locks(holder_) &&
-           queue.settings().is_ordered && !queue.is_attached(holder_, session_.number);
+    if (!queue.has_locks(holder_) || !queue.settings().is_ordered) return false;
+    if (may_be_stale() && !part.batches.empty()) return true;
+    return part.wanted.has_given_records && !closes() && !queue.is_attached(holder_, session_->number);
 }
 
 void Sharing::acknowledge(Part& part) {
@@ -386,12 +445,19 @@ void Sharing::take(Loop& loop, Part& part) {
     };
     bool is_alone = false;
     part.records = {};
-    part.taken = part.queue->take({holder_, session_.number, records_left_, bytes_max_ - bytes_, bytes_ == 0}, encode,
+    const bool is_ordered = part.queue->settings().is_ordered;
+    if (is_ordered && !part.wanted.has_given_records && part.queue->has_locks(holder_))
+        session_->repeats_records = true;
+    if (is_ordered) records_left_ = std::min(records_left_, paced_);
+    part.taken = part.queue->take({holder_, session_->number, records_left_, bytes_max_ - bytes_, bytes_ == 0}, encode,
                                   &is_alone);
     for (const Taken::Range& range : part.taken.ranges)
-        records_left_ -= static_cast<std::size_t>(range.last - range.first + 1);
+        records_left_ -= std::min(records_left_, static_cast<std::size_t>(range.last - range.first + 1));
     if (is_alone) records_left_ = 0;
-    if (!part.taken.ranges.empty()) part.wanted->has_given_records = true;
+    if (!part.taken.ranges.empty()) {
+        const MutexLock lock{session_->mutex};
+        session_->state.partitions[{to_topic_id(part.name.topic->id), part.name.index}].has_given_records = true;
+    }
     bytes_ += part.records.size();
     if (part.taken.ranges.empty() || parts_.size() == 1) return;
     part.unsent = std::make_shared<std::vector<Taken::Range>>(part.taken.ranges);
@@ -417,7 +483,7 @@ Task<void> Sharing::wait(MonotonicTime until) {
                 queue->watch(*waiter);
             } else if (queue->ready() == 0) {
                 queue->enlist(*waiter);
-            } else if (is_overtaken(*part, *queue) || queue->attach(holder_, session_.number)) {
+            } else if (is_overtaken(*part, *queue) || queue->attach(holder_, session_->number)) {
                 co_return;
             }
             (waiter++)->subrequest = &subrequest;
@@ -465,7 +531,7 @@ void Sharing::fail(Part& part, Failure failure) {
 
 ShareFetchResponse Sharing::reply() {
     ShareFetchResponse response{.throttle_time_ms = exchange_.throttle_time_ms(),
-                                .acquisition_lock_timeout_ms = static_cast<std::int32_t>(session_.lock.count())};
+                                .acquisition_lock_timeout_ms = static_cast<std::int32_t>(lock_.count())};
     const auto tell = [this](Failure& failure, Code& code, NullableString& message) {
         code = exchange_.note(failure);
         if (!failure.message.empty()) message = std::move(failure.message);
@@ -488,34 +554,17 @@ ShareFetchResponse Sharing::reply() {
         partition.records.parts = {std::move(part.records)};
         exchange_.keep(std::move(part.taken.grant));
     }
-    if (bytes_ > 0) session_.served_at = exchange_.clock().now();
+    {
+        const MutexLock lock{session_->mutex};
+        session_->state.lock = lock_;
+        if (bytes_ > 0) session_->state.pace.note_served(exchange_.clock().now());
+    }
     if (permit_ && permit_->tenant) permit_->budget().settle_read(1, bytes_, exchange_.clock().now());
     exchange_.port().metrics.fetched_bytes.add(bytes_);
     return response;
 }
 
 }  // namespace
-
-Task<void> end_share_session(PortState& port, ShareSession& session) {
-    const ShareSession ended = std::exchange(session, {});
-    std::map<Loop*, std::vector<groups::PartitionKey>> by_loop;
-    for (const auto& [key, wanted] : ended.partitions) {
-        if (!wanted.topic) continue;
-        const ContainerId place = wanted.topic->partitions[static_cast<std::size_t>(key.second)].container;
-        by_loop[&port.shared.loops.front()->home_of(place)].push_back({wanted.topic->id, key.second});
-    }
-    for (Loop* const home : port.shared.loops) {
-        if (!by_loop.contains(home)) continue;
-        (void)co_await on(home->runtime.executor, [&]() -> Task<bool> {
-            for (const groups::PartitionKey partition : by_loop.at(home)) {
-                if (const QueueHandle queue =
-                        port.queues.queues_on(*home).find({ended.scope, ended.group, false, partition}))
-                    queue->leave(holder_of(ended.member), ended.number);
-            }
-            co_return true;
-        });
-    }
-}
 
 Task<ShareFetchResponse> serve(Exchange& exchange, ShareFetchRequest request) {
     Sharing sharing{exchange, std::move(request)};

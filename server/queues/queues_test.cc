@@ -4,7 +4,7 @@
 #include <set>
 
 #include "common/telemetry/metrics.h"
-#include "server/kafka/testing/rig/sharer.h"
+#include "server/kafka/testing/rig/queue_rig.h"
 #include "server/kafka/testing/transactor.h"
 #include "server/queues/queue_service.h"
 #include "tests/sim/scoped_mutant.h"
@@ -16,67 +16,6 @@ namespace {
 using ::testing::ElementsAre;
 using ::testing::HasSubstr;
 using ::testing::IsEmpty;
-
-const Named::value_type kByKey{"millrace.share.order", "key"};
-
-class QueueRig : protected PortRig {
-protected:
-    using PortRig::PortRig;
-
-    void begin(const Named& settings, std::int32_t partitions = 1) {
-        start();
-        client_ = &connect();
-        partitions_ = partitions;
-        ASSERT_EQ(create(*client_, "t", partitions).error_code, Code::kNone);
-        ASSERT_EQ(create(*client_, "dead", 1, {{groups::kTakesDeadLettersSetting, "true"}}).error_code, Code::kNone);
-        topic_ = look_up(*client_, "t").topic_id;
-        call_controller(group_call(GroupCall::CREATE_SHARE, settings)).value();
-    }
-    // A value's first letter is its key.
-    void write(const Values& values, std::int32_t partition = 0) {
-        for (const std::string& value : values)
-            ASSERT_EQ(produce(*client_, "t", batch_of({value}, {}, value.substr(0, 1)), partition).error_code,
-                      Code::kNone);
-    }
-    Sharer worker(const std::string& name) { return {name, topic_, &connect()}; }
-    // Returns each value with its count, and prepares the acknowledgement.
-    Values take(Sharer& sharer, std::optional<Verdict> verdict = {}) {
-        world_.run_for(200ms);
-        const auto response = call<ShareFetchResponse>(*sharer.client, sharer.fetch(partitions_));
-        code_ = response.responses.empty() ? response.error_code : response.responses[0].partitions.at(0).error_code;
-        Values values;
-        for (const Delivery& one : deliveries_of(response)) {
-            values.push_back(one.value.substr(0, 2) + "#" + std::to_string(one.count));
-            if (verdict) sharer.judge(one.partition, one.offset, *verdict);
-        }
-        return values;
-    }
-    Code send(Sharer& sharer, const ShareAcknowledgeRequest& request) {
-        const auto response = call<ShareAcknowledgeResponse>(*sharer.client, request);
-        return response.responses.empty() ? response.error_code : response.responses[0].partitions.at(0).error_code;
-    }
-    Code settle(Sharer& sharer, std::int64_t offset, std::int8_t verdict) {
-        sharer.judge(0, offset, verdict);
-        return send(sharer, sharer.acknowledge());
-    }
-    records::KafkaGroup describe() {
-        records::KafkaGroups reply;
-        EXPECT_TRUE(reply.ParseFromString(call_controller(group_call(GroupCall::DESCRIBE)).value()));
-        return reply.groups().at(0);
-    }
-    records::KafkaQueue status() { return describe().topics().at(0).partitions().at(0).queue(); }
-    void crash() {
-        node_.crash();
-        stop();
-        start();
-        client_ = &connect();
-    }
-
-    Client* client_ = nullptr;
-    TopicId topic_{};
-    std::int32_t partitions_ = 1;
-    Code code_{};
-};
 
 class KafkaQueues : public ::testing::Test, protected QueueRig {
 protected:
@@ -248,17 +187,6 @@ TEST_F(KafkaQueues, WakeAWaitingWorkerOnEachLoop) {
     }
 }
 
-TEST_F(KafkaQueues, GiveAWorkerItsPartAtItsPace) {
-    begin({});
-    produce(*client_, "t", batch_of(Values(40, "v")));
-    Sharer ann = worker("ann");
-    Sharer bob = worker("bob");
-    EXPECT_EQ(take(bob).size(), 1u);
-    for (const std::size_t count : {1u, 2u, 4u, 8u, 12u}) EXPECT_EQ(take(ann, kAccept).size(), count);
-    world_.run_for(5s);
-    EXPECT_EQ(take(ann).size(), 2u);
-}
-
 TEST_F(KafkaQueues, SettleNothingOnBadInput) {
     begin({});
     write({"a1"});
@@ -325,6 +253,7 @@ TEST_F(KafkaQueues, NeitherLockNorExpireOnAFullDisk) {
     begin({});
     write({"a1", "b1"});
     Sharer ann = worker("ann");
+    ann.records_max = 1;
     EXPECT_THAT(take(ann), ElementsAre("a1#1"));
     // Otherwise tiering would free the journal.
     node_.disk().faults().unreachable = "/data/storage/";
@@ -335,6 +264,7 @@ TEST_F(KafkaQueues, NeitherLockNorExpireOnAFullDisk) {
     while (acknowledgement(*client_).error_code == Code::kNone);
     world_.run_for(60s);
     Sharer bob = worker("bob");
+    bob.records_max = 1;
     EXPECT_THAT(take(bob), IsEmpty());
     EXPECT_EQ(code_, Code::kKafkaStorageError);
     node_.disk().make_room();
@@ -348,6 +278,7 @@ TEST_F(KafkaQueues, FollowTheirGroupAndTopic) {
     begin({});
     write({"a1", "b1"});
     Sharer ann = worker("ann");
+    ann.records_max = 1;
     EXPECT_THAT(take(ann, kAccept), ElementsAre("a1#1"));
     EXPECT_THAT(take(ann), ElementsAre("b1#1"));
     call_controller(group_call(GroupCall::RESET)).value();
@@ -359,6 +290,7 @@ TEST_F(KafkaQueues, FollowTheirGroupAndTopic) {
     EXPECT_EQ(memory_of_groups(), 0);
 
     call_controller(group_call(GroupCall::CREATE_SHARE)).value();
+    ann.records_max = 500;
     EXPECT_THAT(take(ann), ElementsAre("a1#1", "b1#1"));
     call<DeleteTopicsResponse>(*client_, DeleteTopicsRequest{{"t"}, 30'000});
     crash();
@@ -375,6 +307,7 @@ TEST_F(KafkaQueues, ShareTheirMemory) {
     for (int group = 0; group < 20; ++group) {
         Sharer& one = workers.emplace_back("ann", topic_, &connect(), std::to_string(group));
         call_controller(group_call(GroupCall::CREATE_SHARE, {}, one.group)).value();
+        one.records_max = 1;
         EXPECT_EQ(take(one, kAccept).size(), 1u);
     }
     const queue_service::QueueMetrics metrics;
@@ -382,6 +315,7 @@ TEST_F(KafkaQueues, ShareTheirMemory) {
     EXPECT_GT(metrics.memory.value(), 3 << 20);
     EXPECT_LT(metrics.memory.value(), (32 << 20) / 3);
     std::size_t taken = 1;
+    workers[0].records_max = 500;
     for (int turn = 0; turn < 60; ++turn) taken += take(workers[0], kAccept).size();
     EXPECT_EQ(taken, 400u);
     world_.run_for(60s);

@@ -3,6 +3,7 @@
 
 import json
 import struct
+import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -61,6 +62,11 @@ class Peer:
         token = f"\0{login}\0{password}".encode()
         return last_code(self.call(AUTHENTICATE, 0, struct.pack(">i", len(token)) + token)[:2])
 
+    def show_token(self, bearer):
+        self.call(HANDSHAKE, 1, text("OAUTHBEARER"))
+        token = f"n,,\1auth=Bearer {bearer}\1scope=shop\1\1".encode()
+        assert self.call(AUTHENTICATE, 0, struct.pack(">i", len(token)) + token)[:2] == bytes(2)
+
     def create(self, topic, only_check=False):
         one = text(topic) + struct.pack(">ih", 1, 1) + array() + array()
         self.call(CREATE_TOPICS, 2, array(one) + struct.pack(">i?", 30_000, only_check))
@@ -118,16 +124,24 @@ class TeamsTest(KafkaCase):
     def changes(self, *fields):
         return [tuple(line[field] for field in fields) for line in self.lines("changes")[self.seen :]]
 
-    def test_a_token_that_ends_on_an_idle_connection_is_no_refusal(self):
-        peer = self.peer()
-        peer.call(HANDSHAKE, 1, text("OAUTHBEARER"))
-        token = f"n,,\1auth=Bearer {self.secrets.bearer('ann', life_s=6)}\1\1".encode()
-        self.assertEqual(peer.call(AUTHENTICATE, 0, struct.pack(">i", len(token)) + token)[:2], bytes(2))
-        self.assertEqual(peer.replies.read(), b"")
+    def test_a_connection_whose_token_has_ended_takes_only_a_new_login_and_is_no_refusal(self):
+        idle, busy, waiting = self.peer(), self.peer(), self.peer()
+        brief = self.secrets.bearer("ann", life_s=6)
+        for peer in (idle, busy, waiting):
+            peer.show_token(brief)
+        # This Fetch would wait for a minute, and so get records that are written after the token's end.
+        began = time.monotonic()
+        partitions = array(text("pay_roll") + array(struct.pack(">iqi", 0, 0, 1000)))
+        waiting.call(FETCH, 4, struct.pack(">iiiib", -1, 60_000, 1, 1000, 0) + partitions)
+        self.assertLess(time.monotonic() - began, 30)
+        busy.send(METADATA, 1, array())
+        self.assertEqual(busy.replies.read(), b"")
+        idle.show_token(self.secrets.bearer("ann"))
+        self.assertIn(b"pay_roll", idle.call(METADATA, 1, struct.pack(">i", -1)))
         self.server.terminate()
         self.assertEqual(self.lines("refusals"), [])
         self.assertEqual(
-            [line["detail"] for line in self.lines("logins") if line["user"] == "ann"], ["password", "bearer"]
+            {line["detail"] for line in self.lines("logins") if line["user"] == "ann"}, {"password", "bearer"}
         )
 
     def test_each_change_has_a_line_with_its_detail(self):

@@ -6,7 +6,7 @@ import struct
 from pathlib import Path
 
 from lib import tiers
-from lib.harness import PATIENCE_S, THREE_LOOPS, connect, reserve_port, run
+from lib.harness import PATIENCE_S, THREE_LOOPS, connect, reserve_port, run, wait_for
 from lib.kafka import KafkaCase, kcat, leaders
 from lib.kafka_wire import batch, record
 from lib.nodes import needs_zookeeper
@@ -127,7 +127,7 @@ class SecurityTest(KafkaCase):
             def call(key, body):
                 frame = struct.pack(">hhih", key, 1, 0, -1) + body
                 peer.sendall(struct.pack(">i", len(frame)) + frame)
-                return replies.read(struct.unpack(">i", replies.read(4))[0])[4:]
+                return replies.read(int.from_bytes(replies.read(4)))[4:]
 
             def log_in(life_s):
                 self.assertEqual(call(17, b"\0\x0bOAUTHBEARER")[:2], b"\0\0")
@@ -139,7 +139,7 @@ class SecurityTest(KafkaCase):
             log_in(3600)
             self.assertIn(b"localhost", call(3, struct.pack(">i", 0)))
             log_in(4)
-            self.assertEqual(replies.read(1), b"")
+            wait_for(lambda: not call(3, struct.pack(">i", 0)), "a request that ends the connection", pause_s=0.2)
 
 
 @tiers.second

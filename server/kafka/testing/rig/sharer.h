@@ -59,8 +59,8 @@ struct Sharer {
     ShareFetchRequest fetch(std::int32_t partitions = 1, std::int32_t wait_ms = 200) {
         for (std::int32_t index = 0; index < partitions; ++index) verdicts[index];
         ShareAcknowledgeRequest own = acknowledge();
-        return {group, member, own.share_session_epoch, wait_ms, 1, INT32_MAX, 500, 500,
-                0,     false,  std::move(own.topics)};
+        return {group,        member, own.share_session_epoch, wait_ms, 1, INT32_MAX, records_max, records_max,
+                acquire_mode, false,  std::move(own.topics)};
     }
 
     std::string member;
@@ -69,6 +69,8 @@ struct Sharer {
     std::string group = "g";
     std::int32_t epoch = 0;
     std::map<std::int32_t, std::map<std::int64_t, std::int8_t>> verdicts{};
+    std::int32_t records_max = 500;
+    std::int8_t acquire_mode = 1;  // record_limit; 0 is batch_optimized
 };
 
 // Checks that the batches have exactly the acquired records.
