@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A ticket dates a controller's request to create a segment, so that the store can refuse a request that a deletion may
-// have overtaken (docs/internals/decisions/controllers.md). Pure; any thread.
+// A ticket dates a controller's request to create or change a segment, so that the store can refuse a request that a
+// deletion or a creation may have overtaken (docs/internals/decisions/controllers.md). Pure; any thread.
 #pragma once
 
 #include <cstdint>
 #include <optional>
 #include <string_view>
+#include <type_traits>
 
 #include "common/base/binary.h"
 #include "common/model/store_attributes.h"
@@ -16,6 +17,13 @@ namespace millrace::wire {
 
 // Only the store that issued the number knows its meaning.
 using CreationTicket = std::optional<std::int64_t>;
+
+template <class M>
+inline constexpr bool kCreatesSegment = std::is_same_v<M, CreateSegment> || std::is_same_v<M, CreateTableSegment>;
+template <class M>
+inline constexpr bool kTakesTicket =
+    kCreatesSegment<M> || std::is_same_v<M, DeleteSegment> || std::is_same_v<M, TruncateSegment> ||
+    std::is_same_v<M, SealSegment> || std::is_same_v<M, UpdateSegmentPolicy>;
 
 // The digit is the version.
 inline constexpr std::string_view kTicketTag = "mr-tick1";

@@ -89,7 +89,8 @@ Task<Result<segments::Tickets>> StoreLinks::tickets(std::vector<std::string> nam
         MR_CO_TRY(const wire::Message reply,
                   co_await route<wire::Message>(request.segment, deadline, call, Attempts::kOne));
         const auto* const ticket = std::get_if<wire::SegmentAttribute>(&reply);
-        if (ticket == nullptr) co_return segments::refusal("creating segment " + request.segment, reply);
+        if (ticket == nullptr)
+            co_return segments::refusal("asking for the ticket of segment " + request.segment, reply);
         for (std::string& name : together) all.emplace(std::move(name), ticket->value);
         co_return ok();
     };
@@ -97,11 +98,11 @@ Task<Result<segments::Tickets>> StoreLinks::tickets(std::vector<std::string> nam
     co_return all;
 }
 
-Task<Result<wire::Message>> StoreLinks::create_table(wire::CreateTableSegment request, wire::CreationTicket ticket,
-                                                     Deadline deadline) {
+Task<Result<wire::Message>> StoreLinks::ask_with_ticket(std::string segment, wire::Message request,
+                                                        wire::CreationTicket ticket, Deadline deadline) {
     return route<wire::Message>(
-        request.segment, deadline, [=](Segments& store) { return store.create_table(request, ticket, deadline); },
-        Attempts::kOne);
+        segment, deadline, [=](Segments& store) { return store.ask_with_ticket(segment, request, ticket, deadline); },
+        attempts_for(ticket));
 }
 
 // The workflow must read its stream again before another attempt: the segment may have come and gone meanwhile.
@@ -118,25 +119,20 @@ Task<Result<void>> StoreLinks::create_in_session(Segments& store, std::string se
     co_return co_await store.create(std::move(segment), options, deadline);
 }
 
-Task<Result<void>> StoreLinks::seal(std::string segment, Deadline deadline) {
-    return route<void>(segment, deadline, [=](Segments& store) { return store.seal(segment, deadline); });
+Task<Result<void>> StoreLinks::seal(std::string segment, Deadline deadline, wire::CreationTicket ticket) {
+    const auto call = [=](Segments& store) { return store.seal(segment, deadline, ticket); };
+    return route<void>(segment, deadline, call, attempts_for(ticket));
 }
 
-// After a pause beyond the session, the segment's name may belong to a mirror's copy.
-Task<Result<void>> StoreLinks::truncate(std::string segment, std::int64_t offset, Deadline deadline) {
-    MR_CO_TRY(const Gate::Pass pass, gate_.enter());
-    MR_CO_TRY_VOID(co_await confirm_session(runtime_.clock, view_, session_, deadline));
-    const auto call = [&](Segments& store) { return store.truncate(segment, offset, deadline); };
-    co_return co_await route<void>(segment, deadline, call);
+Task<Result<void>> StoreLinks::truncate(std::string segment, std::int64_t offset, Deadline deadline,
+                                        wire::CreationTicket ticket) {
+    const auto call = [=](Segments& store) { return store.truncate(segment, offset, deadline, ticket); };
+    return route<void>(segment, deadline, call, attempts_for(ticket));
 }
 
-// Likewise, but no copy has the name of a transaction's segment.
-Task<Result<void>> StoreLinks::remove(std::string segment, Deadline deadline) {
-    MR_CO_TRY(const Gate::Pass pass, gate_.enter());
-    if (segment.find("#transaction.") == std::string::npos)
-        MR_CO_TRY_VOID(co_await confirm_session(runtime_.clock, view_, session_, deadline));
-    const auto call = [&](Segments& store) { return store.remove(segment, deadline); };
-    co_return co_await route<void>(segment, deadline, call);
+Task<Result<void>> StoreLinks::remove(std::string segment, Deadline deadline, wire::CreationTicket ticket) {
+    const auto call = [=](Segments& store) { return store.remove(segment, deadline, ticket); };
+    return route<void>(segment, deadline, call, attempts_for(ticket));
 }
 
 Task<Result<void>> StoreLinks::update_partition(std::string segment, PartitionSettings settings, Deadline deadline) {

@@ -24,12 +24,13 @@ public:
     StoreLinks(Runtime runtime, cluster::View& view, metadata::SessionId session, segments::TokenSource token);
 
     Task<Result<segments::Tickets>> tickets(std::vector<std::string> names, Deadline deadline) override;
-    Task<Result<wire::Message>> create_table(wire::CreateTableSegment request, wire::CreationTicket ticket,
-                                             Deadline deadline) override;
+    Task<Result<wire::Message>> ask_with_ticket(std::string segment, wire::Message request, wire::CreationTicket ticket,
+                                                Deadline deadline) override;
     Task<Result<void>> create(std::string segment, segments::CreateOptions options, Deadline deadline) override;
-    Task<Result<void>> seal(std::string segment, Deadline deadline) override;
-    Task<Result<void>> truncate(std::string segment, std::int64_t offset, Deadline deadline) override;
-    Task<Result<void>> remove(std::string segment, Deadline deadline) override;
+    Task<Result<void>> seal(std::string segment, Deadline deadline, wire::CreationTicket ticket = {}) override;
+    Task<Result<void>> truncate(std::string segment, std::int64_t offset, Deadline deadline,
+                                wire::CreationTicket ticket = {}) override;
+    Task<Result<void>> remove(std::string segment, Deadline deadline, wire::CreationTicket ticket = {}) override;
     Task<Result<void>> update_partition(std::string segment, PartitionSettings settings, Deadline deadline) override;
     Task<Result<std::int64_t>> query_partition(std::string segment, wire::PartitionQuery query,
                                                Deadline deadline) override;
@@ -45,6 +46,10 @@ public:
 private:
     struct Link;
     enum class Attempts : std::uint8_t { kOne, kUntilDeadline };
+    // A container's next owner refuses the ticket.
+    static Attempts attempts_for(wire::CreationTicket ticket) {
+        return ticket ? Attempts::kOne : Attempts::kUntilDeadline;
+    }
 
     template <class T>
     Task<Result<T>> route(std::string segment, Deadline deadline, std::function<Task<Result<T>>(Segments&)> call,

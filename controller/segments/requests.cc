@@ -61,7 +61,7 @@ Task<Result<wire::StreamSegmentInfo>> info(Segments& store, std::string segment,
 
 Task<Result<void>> set_policy(Segments& store, std::string segment, CreateOptions policy, Deadline deadline) {
     const wire::UpdateSegmentPolicy request{0, segment, policy.target_rate, policy.scale_type, ""};
-    MR_CO_TRY(const wire::Message reply, co_await store.ask(segment, request, deadline));
+    MR_CO_TRY(const wire::Message reply, co_await store.ask_with_ticket(segment, request, policy.ticket, deadline));
     // A sealed segment needs no policy.
     if (std::holds_alternative<wire::SegmentPolicyUpdated>(reply) ||
         std::holds_alternative<wire::SegmentIsSealed>(reply))

@@ -38,20 +38,22 @@ class Segments {
 public:
     virtual ~Segments() = default;
 
-    // A creation with a ticket fails with kWrongHost if the segment may have been deleted since this call. So take the
-    // tickets, confirm that the metadata still wants the segments, and then create them. Empty outside a cluster.
+    // With a ticket, a creation fails with kWrongHost if the segment may have been deleted since this call, and any
+    // other change if it may have been created since. So take the tickets, confirm that the metadata still wants the
+    // change, and then make it. Empty outside a cluster.
     virtual Task<Result<Tickets>> tickets(std::vector<std::string> /*segments*/, Deadline) { co_return Tickets{}; }
-    // Returns the store's reply, like ask().
-    virtual Task<Result<wire::Message>> create_table(wire::CreateTableSegment request, wire::CreationTicket,
-                                                     Deadline deadline) {
-        return ask(request.segment, request, deadline);
+    // Like ask().
+    virtual Task<Result<wire::Message>> ask_with_ticket(std::string segment, wire::Message request,
+                                                        wire::CreationTicket, Deadline deadline) {
+        return ask(std::move(segment), std::move(request), deadline);
     }
     virtual Task<Result<void>> create(std::string segment, CreateOptions options, Deadline deadline) = 0;
     // kInUse: a Kafka transaction still writes to the segment; retry.
-    virtual Task<Result<void>> seal(std::string segment, Deadline deadline) = 0;
+    virtual Task<Result<void>> seal(std::string segment, Deadline deadline, wire::CreationTicket ticket = {}) = 0;
     // Deletes the bytes before `offset`. Does nothing if the offset is beyond the end or already truncated.
-    virtual Task<Result<void>> truncate(std::string segment, std::int64_t offset, Deadline deadline) = 0;
-    virtual Task<Result<void>> remove(std::string segment, Deadline deadline) = 0;
+    virtual Task<Result<void>> truncate(std::string segment, std::int64_t offset, Deadline deadline,
+                                        wire::CreationTicket ticket = {}) = 0;
+    virtual Task<Result<void>> remove(std::string segment, Deadline deadline, wire::CreationTicket ticket = {}) = 0;
 
     // Changes the settings of the segment's partition, unless it has newer ones.
     virtual Task<Result<void>> update_partition(std::string segment, PartitionSettings, Deadline) {

@@ -68,17 +68,17 @@ Task<Result<void>> WireSegments::create(std::string segment, CreateOptions optio
     co_return refusal("creating segment " + segment, reply);
 }
 
-Task<Result<wire::Message>> WireSegments::create_table(wire::CreateTableSegment request, wire::CreationTicket ticket,
-                                                       Deadline deadline) {
-    MR_CO_TRY(wire::Message reply, co_await exchange(encoder_of(request, ticket), deadline));
-    if (std::holds_alternative<wire::WrongHost>(reply)) co_return refusal("segment " + request.segment, reply);
+Task<Result<wire::Message>> WireSegments::ask_with_ticket(std::string segment, wire::Message request,
+                                                          wire::CreationTicket ticket, Deadline deadline) {
+    MR_CO_TRY(wire::Message reply, co_await ask(std::move(request), deadline, ticket));
+    if (std::holds_alternative<wire::WrongHost>(reply)) co_return refusal("segment " + segment, reply);
     co_return reply;
 }
 
-Task<Result<void>> WireSegments::seal(std::string segment, Deadline deadline) {
+Task<Result<void>> WireSegments::seal(std::string segment, Deadline deadline, wire::CreationTicket ticket) {
     wire::SealSegment request;
     request.segment = segment;
-    MR_CO_TRY(const wire::Message reply, co_await ask(std::move(request), deadline));
+    MR_CO_TRY(const wire::Message reply, co_await ask(std::move(request), deadline, ticket));
     if (std::holds_alternative<wire::SegmentSealed>(reply)) co_return ok();
     if (std::holds_alternative<wire::SegmentIsSealed>(reply)) co_return ok();
     if (const auto* const error = std::get_if<wire::ErrorMessage>(&reply);
@@ -87,20 +87,21 @@ Task<Result<void>> WireSegments::seal(std::string segment, Deadline deadline) {
     co_return refusal("sealing segment " + segment, reply);
 }
 
-Task<Result<void>> WireSegments::truncate(std::string segment, std::int64_t offset, Deadline deadline) {
+Task<Result<void>> WireSegments::truncate(std::string segment, std::int64_t offset, Deadline deadline,
+                                          wire::CreationTicket ticket) {
     wire::TruncateSegment request;
     request.segment = segment;
     request.truncation_offset = offset;
-    MR_CO_TRY(const wire::Message reply, co_await ask(std::move(request), deadline));
+    MR_CO_TRY(const wire::Message reply, co_await ask(std::move(request), deadline, ticket));
     if (std::holds_alternative<wire::SegmentTruncated>(reply)) co_return ok();
     if (std::holds_alternative<wire::SegmentIsTruncated>(reply)) co_return ok();
     co_return refusal("truncating segment " + segment, reply);
 }
 
-Task<Result<void>> WireSegments::remove(std::string segment, Deadline deadline) {
+Task<Result<void>> WireSegments::remove(std::string segment, Deadline deadline, wire::CreationTicket ticket) {
     wire::DeleteSegment request;
     request.segment = segment;
-    MR_CO_TRY(const wire::Message reply, co_await ask(std::move(request), deadline));
+    MR_CO_TRY(const wire::Message reply, co_await ask(std::move(request), deadline, ticket));
     if (std::holds_alternative<wire::SegmentDeleted>(reply)) co_return ok();
     if (std::holds_alternative<wire::NoSuchSegment>(reply)) co_return ok();
     co_return refusal("deleting segment " + segment, reply);
@@ -136,18 +137,17 @@ Task<Result<void>> WireSegments::ping(Deadline deadline) {
 }
 
 Task<Result<wire::Message>> WireSegments::ask(std::string segment, wire::Message request, Deadline deadline) {
-    MR_CO_TRY(wire::Message reply, co_await ask(std::move(request), deadline));
-    if (std::holds_alternative<wire::WrongHost>(reply)) co_return refusal("segment " + segment, reply);
-    co_return reply;
+    return ask_with_ticket(std::move(segment), std::move(request), {}, deadline);
 }
 
-Task<Result<wire::Message>> WireSegments::ask(wire::Message message, Deadline deadline) {
-    const auto encode = [&message](wire::RequestId id, std::string token, ByteBuffer& frame) {
+Task<Result<wire::Message>> WireSegments::ask(wire::Message message, Deadline deadline, wire::CreationTicket ticket) {
+    const auto encode = [&message, ticket](wire::RequestId id, std::string token, ByteBuffer& frame) {
         wire::RequestId* const own_id = wire::request_id_in(message);
         if (own_id != nullptr) *own_id = id;
         if (std::string* const place = wire::token_in(message); place != nullptr && !token.empty())
             *place = std::move(token);
         wire::encode(message, frame);
+        wire::append_ticket(ticket, frame);
         return own_id != nullptr ? id : kPingId;
     };
     co_return co_await exchange(encode, deadline);

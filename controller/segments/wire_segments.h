@@ -36,11 +36,12 @@ public:
     ~WireSegments() override;
 
     Task<Result<void>> create(std::string segment, CreateOptions options, Deadline deadline) override;
-    Task<Result<wire::Message>> create_table(wire::CreateTableSegment request, wire::CreationTicket ticket,
-                                             Deadline deadline) override;
-    Task<Result<void>> seal(std::string segment, Deadline deadline) override;
-    Task<Result<void>> truncate(std::string segment, std::int64_t offset, Deadline deadline) override;
-    Task<Result<void>> remove(std::string segment, Deadline deadline) override;
+    Task<Result<wire::Message>> ask_with_ticket(std::string segment, wire::Message request, wire::CreationTicket ticket,
+                                                Deadline deadline) override;
+    Task<Result<void>> seal(std::string segment, Deadline deadline, wire::CreationTicket ticket = {}) override;
+    Task<Result<void>> truncate(std::string segment, std::int64_t offset, Deadline deadline,
+                                wire::CreationTicket ticket = {}) override;
+    Task<Result<void>> remove(std::string segment, Deadline deadline, wire::CreationTicket ticket = {}) override;
     Task<Result<void>> update_partition(std::string segment, PartitionSettings settings, Deadline deadline) override;
     Task<Result<std::int64_t>> query_partition(std::string segment, wire::PartitionQuery query,
                                                Deadline deadline) override;
@@ -61,7 +62,7 @@ private:
     struct Link;
 
     // Sends `message` with a fresh request id and waits for the reply to it.
-    Task<Result<wire::Message>> ask(wire::Message message, Deadline deadline);
+    Task<Result<wire::Message>> ask(wire::Message message, Deadline deadline, wire::CreationTicket ticket = {});
     Task<Result<std::shared_ptr<Link>>> link(Deadline deadline);
     Result<void> check_name(const std::string& name) const;
     Task<void> read_replies(std::shared_ptr<Link> link);

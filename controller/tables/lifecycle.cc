@@ -138,7 +138,7 @@ Task<Result<bool>> Lifecycle::finish_creation(StoredTable table) {
         request.segment = segment;
         request.key_length = table.record.primary_key_bytes() + table.record.secondary_key_bytes();
         request.rollover_size_bytes = table.record.rollover_bytes();
-        return segments_.create_table(std::move(request), tickets[segment], deadline);
+        return segments_.ask_with_ticket(segment, std::move(request), tickets[segment], deadline);
     };
     const Result<void> created = co_await ask_partitions<wire::SegmentCreated, wire::SegmentAlreadyExists>(table, call);
     // Another controller may have deleted the table meanwhile. In that case this call has just recreated its segments.

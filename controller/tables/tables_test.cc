@@ -24,9 +24,9 @@ public:
     Signal thawed;
 
     Task<Result<void>> create(std::string name, segments::CreateOptions, Deadline) override { return set(name, true); }
-    Task<Result<void>> remove(std::string name, Deadline) override { return set(name, false); }
-    Task<Result<void>> seal(std::string, Deadline) override { co_return ok(); }
-    Task<Result<void>> truncate(std::string, std::int64_t, Deadline) override { co_return ok(); }
+    Task<Result<void>> remove(std::string name, Deadline, wire::CreationTicket) override { return set(name, false); }
+    Task<Result<void>> seal(std::string, Deadline, wire::CreationTicket) override { co_return ok(); }
+    Task<Result<void>> truncate(std::string, std::int64_t, Deadline, wire::CreationTicket) override { co_return ok(); }
     Task<Result<std::int64_t>> length(std::string, Deadline) override { co_return std::int64_t{0}; }
     Task<Result<wire::Message>> ask(std::string name, wire::Message request, Deadline) override {
         const bool creates = std::holds_alternative<wire::CreateTableSegment>(request);

@@ -453,10 +453,10 @@ public:
     std::int64_t start = 0;
 
     Task<Result<void>> create(std::string, segments::CreateOptions, Deadline) override { co_return unexpected(); }
-    Task<Result<void>> seal(std::string, Deadline) override { co_return unexpected(); }
-    Task<Result<void>> remove(std::string, Deadline) override { co_return unexpected(); }
+    Task<Result<void>> seal(std::string, Deadline, wire::CreationTicket) override { co_return unexpected(); }
+    Task<Result<void>> remove(std::string, Deadline, wire::CreationTicket) override { co_return unexpected(); }
     Task<Result<std::int64_t>> length(std::string, Deadline) override { co_return unexpected(); }
-    Task<Result<void>> truncate(std::string, std::int64_t offset, Deadline) override {
+    Task<Result<void>> truncate(std::string, std::int64_t offset, Deadline, wire::CreationTicket) override {
         start = offset;
         co_return ok();
     }

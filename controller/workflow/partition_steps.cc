@@ -132,7 +132,7 @@ Task<Result<Progress>> Steps::partition(StreamName name, store::StoredStream str
         }
         std::vector<SegmentId> ids;
         for (const stream::Segment& segment : segments) ids.push_back(segment.id);
-        MR_CO_TRY_VOID(co_await seal_segments(name, std::move(ids)));
+        MR_CO_TRY_VOID(co_await seal_segments(name, stream.created, std::move(ids)));
         now.clear_intent();
         Result<void> done = co_await show_partitions(name, stream, now);
         if (done) done = co_await store_.update(name, std::move(stream), std::move(now), Intent::kEnds);

@@ -4,7 +4,6 @@
 // The delayed step must do no harm.
 #include <gtest/gtest.h>
 
-#include "common/telemetry/log.h"
 #include "controller/store/records.h"
 #include "controller/testing/cluster.h"
 #include "proto/records/copy_calls.pb.h"
@@ -63,39 +62,11 @@ protected:
             EXPECT_TRUE((co_await service.create_stream(Cluster::config(name_, 1))).ok());
         });
     }
-    // Likewise for a deletion. Returns whether the slow one reports harm.
-    bool delete_late(const std::function<void()>& meanwhile) {
-        cluster_.create(name_, 1);
-        cluster_.ask(&service::Service::seal_stream, Cluster::info(name_));
-        step_late(meanwhile, [this](service::Service& service) -> Task<void> {
-            EXPECT_TRUE((co_await service.delete_stream(Cluster::info(name_))).ok());
-        });
-        return reported_;
-    }
-    // Likewise for any change, whose call then meets a copy with 100 bytes. Returns what becomes of the copy's segment.
-    template <class Method, class Request>
-    segments::FakeSegments::Segment change_beside_copy(Method method, Request request) {
-        const auto replace = [this] {
-            replace_with_copy();
-            late_.segments[first_].length = 100;
-        };
-        step_late(replace, [&](service::Service& service) -> Task<void> {
-            EXPECT_TRUE((co_await (service.*method)(request)).ok());
-        });
-        return late_.segments.at(first_);
-    }
     std::size_t step_late(const std::function<void()>& meanwhile,
                           const std::function<Task<void>(service::Service&)>& change) {
-        log_line::set_log_observer([this](log_line::Level, std::string_view line) {
-            reported_ = reported_ || line.find("segments of a mirror's copy") != std::string_view::npos;
-        });
         workflow::Steps steps{cluster_.node().runtime(), slow_, late_};
         late_.hold = true;
-        cluster_.segments.hold = !passes_first_call_;
-        if (passes_first_call_)
-            cluster_.segments.changed = [this](const std::string&) {
-                cluster_.segments.hold = std::exchange(passes_first_call_, false);
-            };
+        cluster_.segments.hold = true;
         cluster_.begin(change);
         EXPECT_TRUE(cluster_.run_until([this] { return cluster_.segments.held > 0; }));
         cluster_.begin([&](service::Service&) -> Task<void> { (void)co_await steps.next(name_); });
@@ -107,14 +78,10 @@ protected:
         late_.hold = false;
         late_.released.notify_all();
         EXPECT_TRUE(cluster_.run_until([this] { return cluster_.ended(); }));
-        log_line::set_log_observer({});
         return late_.segments.size();
     }
 
     const StreamName name_{"s", "x"};
-    const std::string first_ = segment_name(name_, SegmentId{0});
-    bool passes_first_call_ = false;  // the slow controller joins at the workflow's second call
-    bool reported_ = false;
     Cluster cluster_;
     segments::FakeSegments late_;
     store::StreamStore slow_{cluster_.metadata, cluster_.world().clock()};
@@ -149,7 +116,6 @@ TEST_F(SlowController, DeletesWhatItMadeForADeletedStream) {
 
 TEST_F(SlowController, KeepsTheSegmentsOfACopyWithTheSameName) {
     EXPECT_EQ(create_late([this] { replace_with_copy(); }), 1u);
-    EXPECT_FALSE(reported_);
 }
 
 TEST_F(SlowController, KeepsTheSegmentsOfACopyWhoseFirstEpochIsUnreadable) {
@@ -160,47 +126,6 @@ TEST_F(SlowController, KeepsTheSegmentsOfACopyWhoseFirstEpochIsUnreadable) {
         EXPECT_TRUE(run([&] { return cluster_.metadata.set(path, "\xff", metadata::kAnyVersion); }).ok());
     };
     EXPECT_EQ(create_late(replace), 1u);
-}
-
-TEST_F(SlowController, ReportsALateDeletionOfStraysBesideACopy) {
-    const auto replace_during_deletion = [this] {
-        delete_stream();
-        late_.changed = [this](const std::string&) { late_.hold = true; };
-        late_.hold = false;
-        late_.released.notify_all();
-        EXPECT_TRUE(cluster_.run_until([this] { return late_.hold && late_.held > 0; }));
-        create_copy();
-    };
-    EXPECT_EQ(create_late(replace_during_deletion), 0u);
-    EXPECT_TRUE(reported_);
-}
-
-TEST_F(SlowController, ReportsALateTruncationBesideACopy) {
-    cluster_.create(name_, 1);
-    cluster_.segments.segments.at(first_).length = 50;
-    EXPECT_EQ(change_beside_copy(&service::Service::truncate_stream, Cluster::cut(name_, {{0, 50}})).start, 50);
-    EXPECT_TRUE(reported_);
-}
-
-TEST_F(SlowController, ReportsALateSealBesideACopy) {
-    cluster_.create(name_, 1);
-    EXPECT_TRUE(change_beside_copy(&service::Service::seal_stream, Cluster::info(name_)).sealed);
-    EXPECT_TRUE(reported_);
-}
-
-TEST_F(SlowController, ReportsALateScaleBesideACopy) {
-    cluster_.create(name_, 1);
-    passes_first_call_ = true;
-    EXPECT_TRUE(change_beside_copy(&service::Service::scale, Cluster::scale_request(name_, {0}, {{0.0, 1.0}})).sealed);
-    EXPECT_TRUE(reported_);
-}
-
-TEST_F(SlowController, ReportsALateDeletionBesideACopy) {
-    EXPECT_TRUE(delete_late([this] { create_copy(); }));
-}
-
-TEST_F(SlowController, ReportsNoLateDeletionBesideANewStream) {
-    EXPECT_FALSE(delete_late([this] { cluster_.create(name_, 1); }));
 }
 
 TEST_F(SlowController, DeletesWhatItMadeBehindATruncation) {

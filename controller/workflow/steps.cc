@@ -72,15 +72,6 @@ Task<bool> reuses_numbers(store::StreamStore& streams, StreamName name, Result<s
     co_return origin ? std::ranges::min(ids_of(origin->segments)).number() < end : !later->record.copied_from().empty();
 }
 
-// A call to a store names only its segment, and cannot be recalled.
-Task<void> report_if_copied(store::StreamStore& streams, StreamName name, metadata::ChangeId created,
-                            std::int64_t end) {
-    const Result<store::StoredStream> later = co_await streams.load(name);
-    if (co_await reuses_numbers(streams, name, later, created, end))
-        MR_LOG_ERROR("a delayed step may have deleted, truncated or sealed segments of a mirror's copy",
-                     {"stream", name.to_string()});
-}
-
 }  // namespace
 
 Result<Progress> Steps::moved_on(const Result<void>& update, Progress progress) {
@@ -100,21 +91,14 @@ Task<Result<Progress>> Steps::next(StreamName name) {
         MR_CO_TRY(const bool unchanged, co_await participant_->prepare_step(name, *stream));
         if (!unchanged) co_return Progress::more();
     }
-    const metadata::ChangeId created = stream->created;
-    const std::int64_t end = record.next_number();
-    const auto watched = [&](Task<Result<Progress>> step) -> Task<Result<Progress>> {
-        Result<Progress> progress = co_await std::move(step);
-        if (!progress || !progress->done) co_await report_if_copied(store_, name, created, end);
-        co_return progress;
-    };
     if (record.has_remove()) co_return co_await remove(name, std::move(*stream));
     if (record.state() == StreamRecord::CREATING) co_return co_await create(name, std::move(*stream));
-    if (record.scale().published()) co_return co_await watched(scale(name, std::move(*stream)));
+    if (record.scale().published()) co_return co_await scale(name, std::move(*stream));
     if (record.has_scale()) co_return co_await scale(name, std::move(*stream));
     if (record.has_partitioning()) co_return co_await partition(name, std::move(*stream));
     if (record.has_update()) co_return co_await update(name, std::move(*stream));
-    if (record.has_truncate()) co_return co_await watched(truncate(name, std::move(*stream)));
-    if (record.has_seal()) co_return co_await watched(seal(name, std::move(*stream)));
+    if (record.has_truncate()) co_return co_await truncate(name, std::move(*stream));
+    if (record.has_seal()) co_return co_await seal(name, std::move(*stream));
     co_return Progress::all();
 }
 
@@ -130,8 +114,7 @@ Task<Result<Progress>> Steps::create(StreamName name, store::StoredStream stream
 Task<Result<void>> Steps::create_and_update(StreamName name, std::vector<stream::Segment> segments,
                                             store::StoredStream was, StreamRecord now, Intent intent) {
     const metadata::ChangeId created = was.created;
-    MR_CO_TRY(auto tickets, co_await segments_.tickets(names_of(name, ids_of(segments)),
-                                                       Deadline::after(runtime_.clock, kSegmentCallTimeout)));
+    MR_CO_TRY(auto tickets, co_await take_tickets(name, ids_of(segments)));
     if (!tickets.empty()) {
         // The tickets cover later deletions. Any earlier one has changed the record.
         const Result<store::StoredStream> still = co_await store_.load(name);
@@ -140,9 +123,10 @@ Task<Result<void>> Steps::create_and_update(StreamName name, std::vector<stream:
             co_return Error{ErrorCode::kVersionMismatch, "stream '" + name.to_string() + "' has changed meanwhile"};
     }
     Result<void> done = co_await create_segments(name, segments, was.record, std::move(tickets));
+    if (done && was.record.has_copy()) done = co_await begin_copies(name, created, ids_of(segments), was.record);
     // No writer knows the barrier before this update, so it stays empty.
     if (done && was.record.scale().has_barrier())
-        done = co_await seal_segments(name, {store::to_segment(was.record.scale().barrier()).id});
+        done = co_await seal_segments(name, created, {store::to_segment(was.record.scale().barrier()).id});
     if (done) done = co_await store_.update(name, std::move(was), std::move(now), intent);
     if (!done) (void)co_await delete_strays(name, created, std::move(segments));
     co_return done;
@@ -152,6 +136,7 @@ Task<Result<void>> Steps::create_and_update(StreamName name, std::vector<stream:
 // just recreated them. Only a mirror's copy can use their numbers again.
 Task<Result<void>> Steps::delete_strays(StreamName name, metadata::ChangeId created,
                                         std::vector<stream::Segment> segments) {
+    MR_CO_TRY(auto tickets, co_await take_tickets(name, ids_of(segments)));
     const Result<store::StoredStream> stream = co_await store_.load(name);
     if (!stream && !stream.error().is(ErrorCode::kNotFound)) co_return stream.error();
     if (stream && stream->created == created && !stream->record.has_remove()) {
@@ -163,9 +148,10 @@ Task<Result<void>> Steps::delete_strays(StreamName name, metadata::ChangeId crea
     if (segments.empty()) co_return ok();
     const std::int64_t end = std::ranges::max(ids_of(segments)).number() + 1L;
     if (co_await reuses_numbers(store_, name, stream, created, end)) co_return ok();
-    const Result<void> deleted = co_await delete_segments(name, ids_of(segments));
-    co_await report_if_copied(store_, name, created, end);
-    co_return deleted;
+    const SegmentCall call = [this, &tickets](std::string segment, Deadline deadline) {
+        return segments_.remove(segment, deadline, tickets[segment]);
+    };
+    co_return co_await call_all(name, ids_of(segments), call);
 }
 
 Task<Result<Progress>> Steps::scale(StreamName name, store::StoredStream stream) {
@@ -189,7 +175,7 @@ Task<Result<Progress>> Steps::scale(StreamName name, store::StoredStream stream)
     }
     const std::vector<SegmentId> sealed = store::to_ids(stream.record.scale().sealed());
     const bool goes = now.topic().deleting();
-    if (const Result<void> done = co_await seal_segments(name, sealed);
+    if (const Result<void> done = co_await seal_segments(name, stream.created, sealed);
         !done && !(goes && done.error().is(ErrorCode::kInUse))) {
         if (!done.error().is(ErrorCode::kInUse) || now.scale().waits()) co_return done.error();
         // The wait may last for hours, so descriptions of the topic show it.
@@ -235,7 +221,7 @@ Task<Result<Progress>> Steps::update(StreamName name, store::StoredStream stream
     // A copy keeps the segments of its source, whatever its policy asks for.
     if (stream.record.has_copy() || has_only_settings || store::fits_config(now)) {
         if (stream.record.update().new_policy() && !now.has_copy()) {
-            MR_CO_TRY_VOID(co_await set_policies(name, ids_of(now.current().segments()), now.config()));
+            MR_CO_TRY_VOID(co_await set_policies(name, stream.created, ids_of(now.current().segments()), now.config()));
         }
         const Result<void> updated = co_await store_.update(name, std::move(stream), std::move(now), Intent::kEnds);
         co_return moved_on(updated, Progress::all());
@@ -261,7 +247,7 @@ Task<Result<Progress>> Steps::truncate(StreamName name, store::StoredStream stre
               co_await store::accepted_cut(store_, name, shared, stream.record.truncate().from()));
     // A cut by position could raise a partition's start further, so the offsets come first.
     if (stream.record.has_topic()) MR_CO_TRY_VOID(co_await cut_partitions(name, stream.record));
-    MR_CO_TRY_VOID(co_await truncate_segments(name, head));
+    MR_CO_TRY_VOID(co_await truncate_segments(name, stream.created, head));
     MR_CO_TRY(const std::int32_t first, co_await store::epoch_reached(store_, name, shared, before));
     for (std::int32_t epoch = first; epoch <= head.last_epoch().number(); ++epoch) {
         MR_CO_TRY(const std::vector<stream::Segment> created,
@@ -271,7 +257,7 @@ Task<Result<Progress>> Steps::truncate(StreamName name, store::StoredStream stre
             const bool gone = before.reading(segment) == stream::Reading::kDone;
             if (!gone && head.reading(segment) == stream::Reading::kDone) behind.push_back(segment.id);
         }
-        MR_CO_TRY_VOID(co_await delete_segments(name, std::move(behind)));
+        MR_CO_TRY_VOID(co_await delete_segments(name, stream.created, std::move(behind)));
     }
     Result<store::StoredStream> shed = co_await shedding_.shed(name, std::move(stream));
     if (!shed) co_return moved_on(shed.error(), Progress::more());
@@ -285,7 +271,8 @@ Task<Result<Progress>> Steps::truncate(StreamName name, store::StoredStream stre
 
 Task<Result<Progress>> Steps::seal(StreamName name, store::StoredStream stream) {
     const bool goes = stream.record.topic().deleting();
-    const Result<void> sealed = co_await seal_segments(name, ids_of(stream.record.current().segments()));
+    const Result<void> sealed =
+        co_await seal_segments(name, stream.created, ids_of(stream.record.current().segments()));
     // A deletion takes the records of Kafka's open transactions anyway, so it does not wait for their ends.
     if (!sealed && !(goes && sealed.error().is(ErrorCode::kInUse))) co_return sealed.error();
     StreamRecord now = stream.record;
@@ -312,16 +299,15 @@ Task<Result<Progress>> Steps::remove(StreamName name, store::StoredStream stream
             for (std::int32_t epoch = first; epoch <= stream.current_epoch(); ++epoch) {
                 MR_CO_TRY(const std::vector<stream::Segment> created,
                           co_await store::segments_met(store_, name, shared, first, epoch));
-                MR_CO_TRY_VOID(co_await delete_segments(name, ids_of(created)));
+                MR_CO_TRY_VOID(co_await delete_segments(name, stream.created, ids_of(created)));
             }
-            MR_CO_TRY_VOID(co_await delete_segments(name, ids_of(store::unlisted_segments(stream.record))));
+            MR_CO_TRY_VOID(
+                co_await delete_segments(name, stream.created, ids_of(store::unlisted_segments(stream.record))));
             StreamRecord now = stream.record;
             now.mutable_remove()->set_segments_gone(true);
             co_return co_await store_.update(name, std::move(stream), std::move(now), Intent::kAsItIs);
         };
-        const Result<void> updated = co_await delete_all();
-        if (!updated) co_await report_if_copied(store_, name, shared->created, shared->record.next_number());
-        co_return moved_on(updated, Progress::more());
+        co_return moved_on(co_await delete_all(), Progress::more());
     }
     Result<void> removed = co_await store_.remove_history(name, stream.created);
     if (removed) removed = co_await store_.remove(name, std::move(stream));
@@ -363,14 +349,12 @@ Task<Result<void>> Steps::create_segments(StreamName name, std::vector<stream::S
         options.ticket = tickets[segment];
         return segments_.create(std::move(segment), std::move(options), deadline);
     };
-    std::vector<SegmentId> ids = ids_of(segments);
-    MR_CO_TRY_VOID(co_await call_all(name, ids, std::move(call)));
-    if (!record.has_copy()) co_return ok();
-    co_return co_await begin_copies(name, std::move(ids), record);
+    co_return co_await call_all(name, ids_of(segments), std::move(call));
 }
 
 // Gives the new segments of a copy the offsets at which those of its source begin.
-Task<Result<void>> Steps::begin_copies(StreamName name, std::vector<SegmentId> ids, const StreamRecord& record) {
+Task<Result<void>> Steps::begin_copies(StreamName name, metadata::ChangeId created, std::vector<SegmentId> ids,
+                                       const StreamRecord& record) {
     const auto& head = record.copy().head();
     std::map<std::string, std::int64_t> starts;
     std::vector<SegmentId> truncated;
@@ -381,11 +365,10 @@ Task<Result<void>> Steps::begin_copies(StreamName name, std::vector<SegmentId> i
         starts.emplace(segment_name(name, id), head.offsets(i));
         truncated.push_back(id);
     }
-    SegmentCall call = [this, &starts](std::string segment, Deadline deadline) {
-        const std::int64_t start = starts.at(segment);
-        return segments_.truncate(std::move(segment), start, deadline);
+    SegmentChange change = [this, &starts](std::string segment, Deadline deadline, wire::CreationTicket ticket) {
+        return segments_.truncate(segment, starts.at(segment), deadline, ticket);
     };
-    co_return co_await call_all(std::move(name), std::move(truncated), std::move(call));
+    co_return co_await change_all(std::move(name), created, std::move(truncated), std::move(change));
 }
 
 Task<Result<void>> Steps::update_partitions(StreamName name, const StreamRecord& record) {
@@ -396,21 +379,21 @@ Task<Result<void>> Steps::update_partitions(StreamName name, const StreamRecord&
     co_return co_await call_all(std::move(name), ids_of(record.current().segments()), std::move(call));
 }
 
-Task<Result<void>> Steps::set_policies(StreamName name, std::vector<SegmentId> ids, records::ConfigRecord config) {
-    SegmentCall call = [this, options = options_of(config)](std::string segment, Deadline deadline) {
+Task<Result<void>> Steps::set_policies(StreamName name, metadata::ChangeId created, std::vector<SegmentId> ids,
+                                       records::ConfigRecord config) {
+    SegmentChange change = [this, &config](std::string segment, Deadline deadline, wire::CreationTicket ticket) {
+        segments::CreateOptions options = options_of(config);
+        options.ticket = ticket;
         return segments::set_policy(segments_, std::move(segment), options, deadline);
     };
-    co_return co_await call_all(std::move(name), std::move(ids), std::move(call));
+    co_return co_await change_all(std::move(name), created, std::move(ids), std::move(change));
 }
 
-Task<Result<void>> Steps::seal_segments(StreamName name, std::vector<SegmentId> ids) {
-    SegmentCall call = [this](std::string segment, Deadline deadline) {
-        return segments_.seal(std::move(segment), deadline);
-    };
-    co_return co_await call_all(name, std::move(ids), std::move(call));
+Task<Result<void>> Steps::seal_segments(StreamName name, metadata::ChangeId created, std::vector<SegmentId> ids) {
+    return change_all(std::move(name), created, std::move(ids), std::bind_front(&segments::Segments::seal, &segments_));
 }
 
-Task<Result<void>> Steps::truncate_segments(StreamName name, stream::Cut head) {
+Task<Result<void>> Steps::truncate_segments(StreamName name, metadata::ChangeId created, stream::Cut head) {
     // Use a shared pointer, because the callback is copied for every segment.
     auto offsets = std::make_shared<std::map<std::string, std::int64_t>>();
     std::vector<SegmentId> ids;
@@ -419,18 +402,35 @@ Task<Result<void>> Steps::truncate_segments(StreamName name, stream::Cut head) {
         offsets->emplace(segment_name(name, entry.segment.id), entry.offset);
         ids.push_back(entry.segment.id);
     }
-    SegmentCall call = [this, offsets](std::string segment, Deadline deadline) {
-        const std::int64_t offset = offsets->at(segment);
-        return segments_.truncate(std::move(segment), offset, deadline);
+    SegmentChange change = [this, offsets](std::string segment, Deadline deadline, wire::CreationTicket ticket) {
+        return segments_.truncate(segment, offsets->at(segment), deadline, ticket);
     };
-    co_return co_await call_all(name, std::move(ids), std::move(call));
+    co_return co_await change_all(std::move(name), created, std::move(ids), std::move(change));
 }
 
-Task<Result<void>> Steps::delete_segments(StreamName name, std::vector<SegmentId> ids) {
-    SegmentCall call = [this](std::string segment, Deadline deadline) {
-        return segments_.remove(std::move(segment), deadline);
+Task<Result<void>> Steps::delete_segments(StreamName name, metadata::ChangeId created, std::vector<SegmentId> ids) {
+    return change_all(std::move(name), created, std::move(ids),
+                      std::bind_front(&segments::Segments::remove, &segments_));
+}
+
+Task<Result<segments::Tickets>> Steps::take_tickets(const StreamName& name, const std::vector<SegmentId>& ids) {
+    return segments_.tickets(names_of(name, ids), Deadline::after(runtime_.clock, kSegmentCallTimeout));
+}
+
+// A mirror's copy can repeat the segment names of a deleted stream. The tickets cover a copy that comes after them, and
+// an earlier one has replaced the record.
+Task<Result<void>> Steps::change_all(StreamName name, metadata::ChangeId created, std::vector<SegmentId> ids,
+                                     SegmentChange change) {
+    MR_CO_TRY(auto tickets, co_await take_tickets(name, ids));
+    if (!tickets.empty()) {
+        MR_CO_TRY(const store::StoredStream still, co_await store_.load(name));
+        if (still.created != created)
+            co_return Error{ErrorCode::kVersionMismatch, "stream '" + name.to_string() + "' was deleted meanwhile"};
+    }
+    SegmentCall call = [&](std::string segment, Deadline deadline) {
+        return change(segment, deadline, tickets[segment]);
     };
-    co_return co_await call_all(name, std::move(ids), std::move(call));
+    co_return co_await call_all(std::move(name), std::move(ids), std::move(call));
 }
 
 Task<Result<void>> Steps::call_all(StreamName name, std::vector<SegmentId> ids, SegmentCall call) {

@@ -104,14 +104,21 @@ private:
 
     Task<Result<void>> create_segments(StreamName name, std::vector<stream::Segment> segments,
                                        const records::StreamRecord& record, segments::Tickets tickets);
-    Task<Result<void>> begin_copies(StreamName name, std::vector<SegmentId> ids, const records::StreamRecord& record);
+    Task<Result<void>> begin_copies(StreamName name, metadata::ChangeId created, std::vector<SegmentId> ids,
+                                    const records::StreamRecord& record);
     Task<Result<void>> update_partitions(StreamName name, const records::StreamRecord& record);
-    Task<Result<void>> set_policies(StreamName name, std::vector<SegmentId> ids, records::ConfigRecord config);
-    Task<Result<void>> seal_segments(StreamName name, std::vector<SegmentId> ids);
+    Task<Result<void>> set_policies(StreamName name, metadata::ChangeId created, std::vector<SegmentId> ids,
+                                    records::ConfigRecord config);
+    Task<Result<void>> seal_segments(StreamName name, metadata::ChangeId created, std::vector<SegmentId> ids);
     Task<Result<void>> cut_partitions(StreamName name, const records::StreamRecord& record);
-    Task<Result<void>> truncate_segments(StreamName name, stream::Cut head);
-    Task<Result<void>> delete_segments(StreamName name, std::vector<SegmentId> ids);
+    Task<Result<void>> truncate_segments(StreamName name, metadata::ChangeId created, stream::Cut head);
+    Task<Result<void>> delete_segments(StreamName name, metadata::ChangeId created, std::vector<SegmentId> ids);
 
+    using SegmentChange = std::function<Task<Result<void>>(std::string segment, Deadline, wire::CreationTicket)>;
+    Task<Result<segments::Tickets>> take_tickets(const StreamName& name, const std::vector<SegmentId>& ids);
+    // Like call_all(), but never reaches a later stream than the one that `created` identifies.
+    Task<Result<void>> change_all(StreamName name, metadata::ChangeId created, std::vector<SegmentId> ids,
+                                  SegmentChange change);
     Task<Result<void>> call_all(StreamName name, std::vector<SegmentId> ids, SegmentCall call);
 
     Runtime runtime_;

@@ -121,7 +121,7 @@ void Handler::take(PartitionRequest request) {
     HeldRequests::Subject subject{kind == RequestKind::kAdds ? "" : request.asked().segment};
     auto answer = [this, held = std::move(request)](Hindrance why) {
         if (refuse(held.asked(), held.permit, held.place, message_for(why))) return;
-        if (refuse_outdated(held.asked(), held.ticket)) return;
+        if (refuse_outdated(held.asked(), held.ticket, true)) return;
         std::visit(
             [&]<class M>(const M& message) {
                 if constexpr (std::is_same_v<M, wire::CopyBatches>)
@@ -146,11 +146,15 @@ bool Handler::refuse(const Asked& asked, const Permit& permit, ContainerId place
     return true;
 }
 
-bool Handler::refuse_outdated(const Asked& asked, wire::CreationTicket ticket) {
+bool Handler::refuse_outdated(const Asked& asked, wire::CreationTicket ticket, bool creates) {
     if (!ticket || !shared_.deleted) return false;
-    if (shared_.deleted->vouches_for(asked.segment, *ticket, shared_.container_for(asked.segment)->epoch()))
+    const OwnerEpoch epoch = shared_.container_for(asked.segment)->epoch();
+    if (creates ? shared_.deleted->vouches_for(asked.segment, *ticket, epoch)
+                : shared_.deleted->vouches_for_change(asked.segment, *ticket, epoch)) {
+        if (creates) shared_.deleted->add_creation(asked.segment);
         return false;
-    replies_.send(wrong_host(asked, "the segment may have been deleted since the request got its ticket"));
+    }
+    replies_.send(wrong_host(asked, "the segment may have been deleted or replaced since the request got its ticket"));
     return true;
 }
 
@@ -169,7 +173,9 @@ template <class M>
 void Handler::serve(M& message, const Request& request, const char* refusal) {
     const Permit& permit = request.permit;
     const Asked asked{message.request_id, concerned(message)};
-    if (refuse(asked, permit, request.place, refusal) || refuse_outdated(asked, request.ticket)) return;
+    if (refuse(asked, permit, request.place, refusal) ||
+        refuse_outdated(asked, request.ticket, wire::kCreatesSegment<M>))
+        return;
     if constexpr (std::is_same_v<M, wire::DeleteTableSegment>) {
         if (shared_.deleted && !permit.is_users) shared_.deleted->add(message.segment);
     }

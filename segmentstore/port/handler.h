@@ -72,7 +72,7 @@ private:
     // Refuses a request whose permit has expired, or whose container does not serve here. Returns true if it refused.
     bool refuse(const Asked& asked, const Permit& permit, ContainerId place, const char* refusal);
     // Refuses a creation that a deletion may have overtaken. Returns true if it refused.
-    bool refuse_outdated(const Asked& asked, wire::CreationTicket ticket);
+    bool refuse_outdated(const Asked& asked, wire::CreationTicket ticket, bool creates);
     void get_attribute(wire::GetSegmentAttribute message, const Permit& permit);
 
     SessionShared& shared_;

@@ -121,7 +121,7 @@ Task<Result<void>> Session::room_for_replies() {
 template <class M>
 Session::Next Session::decode_and_admit(const transport::FrameView& frame, const Bytes& memory) {
     MR_TRY(M message, wire::decode_as<M>(frame.payload, memory));
-    if constexpr (std::is_same_v<M, wire::CreateSegment> || std::is_same_v<M, wire::CreateTableSegment>)
+    if constexpr (wire::kTakesTicket<M>)
         return admit(message, wire::ReadForm::kEvents, wire::ticket_behind(message, frame.payload));
     else
         return admit(std::move(message));
@@ -176,6 +176,11 @@ Session::Next Session::handle(const transport::FrameView& frame, const Bytes& me
     }
     if (frame.type == wire::CreateSegment::kType) return decode_and_admit<wire::CreateSegment>(frame, memory);
     if (frame.type == wire::CreateTableSegment::kType) return decode_and_admit<wire::CreateTableSegment>(frame, memory);
+    if (frame.type == wire::DeleteSegment::kType) return decode_and_admit<wire::DeleteSegment>(frame, memory);
+    if (frame.type == wire::TruncateSegment::kType) return decode_and_admit<wire::TruncateSegment>(frame, memory);
+    if (frame.type == wire::SealSegment::kType) return decode_and_admit<wire::SealSegment>(frame, memory);
+    if (frame.type == wire::UpdateSegmentPolicy::kType)
+        return decode_and_admit<wire::UpdateSegmentPolicy>(frame, memory);
     if (frame.type == wire::CreatePartitionSegment::kType) {
         const auto create = wire::decode_create_partition_segment(frame.payload);
         return admit_for_partition(create, create ? wire::ticket_behind(*create, frame.payload) : std::nullopt);

@@ -53,7 +53,7 @@ public:
             return ok();
         });
     }
-    Task<Result<void>> seal(std::string segment, Deadline) override {
+    Task<Result<void>> seal(std::string segment, Deadline, wire::CreationTicket = {}) override {
         return act("seal " + segment, [this, segment]() -> Result<void> {
             const auto found = segments.find(segment);
             if (found == segments.end()) return Error{ErrorCode::kNotFound, "no segment " + segment};
@@ -62,7 +62,8 @@ public:
             return ok();
         });
     }
-    Task<Result<void>> truncate(std::string segment, std::int64_t offset, Deadline) override {
+    Task<Result<void>> truncate(std::string segment, std::int64_t offset, Deadline,
+                                wire::CreationTicket = {}) override {
         return act("truncate " + segment, [this, segment, offset]() -> Result<void> {
             const auto found = segments.find(segment);
             if (found == segments.end()) return Error{ErrorCode::kNotFound, "no segment " + segment};
@@ -70,7 +71,7 @@ public:
             return ok();
         });
     }
-    Task<Result<void>> remove(std::string segment, Deadline) override {
+    Task<Result<void>> remove(std::string segment, Deadline, wire::CreationTicket = {}) override {
         return act("remove " + segment, [this, segment] {
             segments.erase(segment);
             return ok();

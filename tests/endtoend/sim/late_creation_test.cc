@@ -2,13 +2,17 @@
 //
 // A controller's request to create a segment is delayed, while other controllers create and delete that segment. The
 // late controller then dies, so it cannot clean up. A writer that was paused all the time must not find the segment.
+// Likewise, a delayed seal, truncation or deletion must not reach a mirror's copy that has taken the name.
 #include "client/table/calls.h"
-#include "common/metadata/testing/one_session.h"
 #include "controller/cluster/store_links.h"
 #include "controller/segments/requests.h"
+#include "controller/store/cuts.h"
+#include "controller/store/records.h"
 #include "controller/store/topics.h"
 #include "controller/tables/lifecycle.h"
 #include "controller/workflow/steps.h"
+#include "proto/controller/copy_calls.h"
+#include "proto/records/copy_calls.pb.h"
 #include "tests/endtoend/sim/nodes_fixture.h"
 
 namespace millrace::testing {
@@ -17,12 +21,14 @@ namespace {
 using namespace std::chrono_literals;
 namespace segments = controller::segments;
 
-enum class Pause : std::uint8_t { kBeforeTickets, kBeforeCreation, kWithoutTickets, kOver };
+enum class Pause : std::uint8_t { kBeforeTickets, kBeforeRequest, kWithoutTickets, kOver };
 
-// Passes creations on after a pause, and loses all other calls.
+// Passes changes on after a pause, and loses all other calls.
 class LateSegments final : public segments::Segments {
 public:
     LateSegments(Clock& clock, Segments& real, Pause pause) : clock_{clock}, real_{real}, pause_{pause} {}
+
+    bool deletes = false;  // otherwise the controller dies before it can clean up
 
     // The segment whose call waits, or has waited.
     const std::string& held() const { return held_; }
@@ -34,23 +40,34 @@ public:
     Task<Result<segments::Tickets>> tickets(std::vector<std::string> names, Deadline) override {
         const Deadline deadline = co_await pass(Pause::kBeforeTickets, names.front());
         if (pause_ == Pause::kWithoutTickets) {
-            pause_ = Pause::kBeforeCreation;
+            pause_ = Pause::kBeforeRequest;
             co_return segments::Tickets{};
         }
         co_return co_await real_.tickets(names, deadline);
     }
     Task<Result<void>> create(std::string segment, segments::CreateOptions options, Deadline) override {
-        const Deadline deadline = co_await pass(Pause::kBeforeCreation, segment);
+        const Deadline deadline = co_await pass(Pause::kBeforeRequest, segment);
         co_return co_await real_.create(segment, options, deadline);
     }
-    Task<Result<wire::Message>> create_table(wire::CreateTableSegment request, wire::CreationTicket ticket,
-                                             Deadline) override {
-        const Deadline deadline = co_await pass(Pause::kBeforeCreation, request.segment);
-        co_return co_await real_.create_table(request, ticket, deadline);
+    Task<Result<wire::Message>> ask_with_ticket(std::string segment, wire::Message request, wire::CreationTicket ticket,
+                                                Deadline) override {
+        const Deadline deadline = co_await pass(Pause::kBeforeRequest, segment);
+        co_return co_await real_.ask_with_ticket(segment, request, ticket, deadline);
     }
-    Task<Result<void>> seal(std::string, Deadline) override { co_return dead(); }
-    Task<Result<void>> truncate(std::string, std::int64_t, Deadline) override { co_return dead(); }
-    Task<Result<void>> remove(std::string, Deadline) override { co_return dead(); }
+    Task<Result<void>> seal(std::string segment, Deadline, wire::CreationTicket ticket) override {
+        const Deadline deadline = co_await pass(Pause::kBeforeRequest, segment);
+        co_return co_await real_.seal(segment, deadline, ticket);
+    }
+    Task<Result<void>> truncate(std::string segment, std::int64_t offset, Deadline,
+                                wire::CreationTicket ticket) override {
+        const Deadline deadline = co_await pass(Pause::kBeforeRequest, segment);
+        co_return co_await real_.truncate(segment, offset, deadline, ticket);
+    }
+    Task<Result<void>> remove(std::string segment, Deadline, wire::CreationTicket ticket) override {
+        if (!deletes) co_return dead();
+        const Deadline deadline = co_await pass(Pause::kBeforeRequest, segment);
+        co_return co_await real_.remove(segment, deadline, ticket);
+    }
     Task<Result<std::int64_t>> length(std::string, Deadline) override { co_return dead(); }
     Task<Result<wire::Message>> ask(std::string, wire::Message, Deadline) override { co_return dead(); }
 
@@ -150,7 +167,7 @@ protected:
         LateSegments late{runtime_.clock, *links_, pause};
         controller::tables::Lifecycle tables{runtime_, store, late};
         const auto work = [&]() -> Task<void> {
-            (void)co_await tables.create(name, record, Deadline::after(runtime_.clock, 2min));
+            (void)co_await tables.create(name, record, 0, Deadline::after(runtime_.clock, 2min));
             co_await tables.close();
         };
         overtake(late, work, [&] {
@@ -164,6 +181,38 @@ protected:
         return late.held();
     }
 
+    // The late controller takes the step for `intend`, while a copy replaces the stream. Returns the copy's state.
+    std::string change_beside_copy(Pause pause, const std::function<void(records::StreamRecord&)>& intend) {
+        const StreamName name{"s", "late" + std::to_string(++copies_)};
+        EXPECT_TRUE(world_.run([&] { return admin_->create_stream(name, {}); }).ok());
+        controller::store::StreamStore store{nodes_->zookeeper(), runtime_.clock};
+        LateSegments late{runtime_.clock, *links_, pause};
+        late.deletes = true;
+        controller::workflow::Steps steps{runtime_, store, late};
+        const auto work = [&]() -> Task<void> {
+            const controller::store::StoredStream was = (co_await store.load(name)).value();
+            records::StreamRecord now = was.record;
+            intend(now);
+            EXPECT_TRUE((co_await store.update(name, was, now, controller::store::StreamStore::Intent::kBegins)).ok());
+            (void)co_await steps.next(name);
+        };
+        overtake(late, work, [&] {
+            EXPECT_TRUE(world_.run([&] { return admin_->seal(name); }).ok());
+            EXPECT_TRUE(world_.run([&] { return admin_->remove(name); }).ok());
+            records::CopyRequest copy;
+            copy.set_scope(name.scope);
+            copy.set_stream(name.stream);
+            copy.set_source("far");
+            copy.set_config(client::serialized_config({}));
+            copy.add_origin()->set_high(1);
+            copy.add_segments()->set_high(1);
+            const std::string method{proto::kCreateCopyMethod};
+            EXPECT_TRUE(world_.run([&] { return client_->controller.call(method, copy.SerializeAsString()); }).ok());
+        });
+        const auto left = world_.run([&] { return segments::info(links(), late.held(), soon()); });
+        return !left ? "deleted" : left->is_sealed ? "sealed" : left->start_offset > 0 ? "truncated" : "whole";
+    }
+
 private:
     std::shared_ptr<metadata::MetadataStore> current() const override { return session_; }
     Task<std::shared_ptr<metadata::MetadataStore>> after(std::shared_ptr<metadata::MetadataStore>, Deadline) override {
@@ -171,6 +220,7 @@ private:
     }
     std::string trouble() const override { return {}; }
 
+    int copies_ = 0;
     std::shared_ptr<metadata::MetadataStore> session_;
     std::optional<cluster::View> view_;
     std::optional<controller::StoreLinks> links_;
@@ -184,14 +234,14 @@ TEST_F(LateCreation, SucceedsWithoutTickets) {
 }
 
 TEST_F(LateCreation, LeavesAPausedWriterNoSegment) {
-    EXPECT_FALSE(accepts_an_event(create_stream_late(Pause::kBeforeCreation, false)));
+    EXPECT_FALSE(accepts_an_event(create_stream_late(Pause::kBeforeRequest, false)));
     EXPECT_FALSE(accepts_an_event(create_stream_late(Pause::kBeforeTickets, false)));
-    EXPECT_FALSE(exists(create_stream_late(Pause::kBeforeCreation, true)));
+    EXPECT_FALSE(exists(create_stream_late(Pause::kBeforeRequest, true)));
 }
 
 TEST_F(LateCreation, BringsNoTableBack) {
-    EXPECT_FALSE(exists(create_table_late(Pause::kBeforeCreation, false)));
-    EXPECT_FALSE(exists(create_table_late(Pause::kBeforeCreation, true)));
+    EXPECT_FALSE(exists(create_table_late(Pause::kBeforeRequest, false)));
+    EXPECT_FALSE(exists(create_table_late(Pause::kBeforeRequest, true)));
     EXPECT_FALSE(exists(create_table_late(Pause::kBeforeTickets, false)));
 }
 
@@ -204,31 +254,30 @@ TEST_F(LateCreation, WaitsForASlowZooKeeper) {
     EXPECT_TRUE(created.ok()) << created.error().to_string();
 }
 
-// The segment may belong to a mirror's copy by now.
-TEST_F(LateCreation, AControllerWithoutItsSessionDeletesNothing) {
-    ASSERT_TRUE(writes_within(10s));
-    const std::string segment = segment_name(stream_, SegmentId{0});
-    const std::shared_ptr<metadata::SimulatedMetadataStore> own =
-        world_.run([this] { return nodes_->ensemble().open(runtime_); }).value();
-    world_.run([&]() -> Task<void> {
-        metadata::OneSession sessions{own};
-        cluster::View view{runtime_, sessions, nodes_->state().containers(), "c1"};
-        controller::StoreLinks late{runtime_, view, own->session(), {}};
-        EXPECT_TRUE((co_await view.refresh(soon())).ok());
-        nodes_->ensemble().expire(own->session());
-        // In the second round, the node has a new session.
-        for (int round = 0; round < 2; ++round) {
-            EXPECT_FALSE((co_await late.truncate(segment, 13, soon())).ok());
-            EXPECT_FALSE((co_await late.remove(segment, soon())).ok());
-            sessions.replace({&nodes_->zookeeper(), [](metadata::MetadataStore*) {}});
-        }
-        co_await late.close();
-        co_await view.close();
-        co_await own->close();
-    });
-    const auto left = world_.run([&] { return segments::info(links(), segment, soon()); });
-    ASSERT_TRUE(left.ok());
-    EXPECT_EQ(left->start_offset, 0);
+TEST_F(LateCreation, ALateChangeSparesACopyOfTheSameName) {
+    using records::StreamRecord;
+    const std::map<std::string, std::function<void(StreamRecord&)>> intents{{"sealed",
+                                                                             [](StreamRecord& now) {
+                                                                                 now.set_state(StreamRecord::SEALING);
+                                                                                 now.mutable_seal();
+                                                                             }},
+                                                                            {"truncated",
+                                                                             [](StreamRecord& now) {
+                                                                                 records::StreamCutRecord cut;
+                                                                                 cut.add_segments(0);
+                                                                                 cut.add_offsets(50);
+                                                                                 controller::store::begin_truncation(
+                                                                                     now, cut);
+                                                                             }},
+                                                                            {"deleted", [](StreamRecord& now) {
+                                                                                 now.set_state(StreamRecord::SEALED);
+                                                                                 controller::store::begin_removal(now);
+                                                                             }}};
+    for (const auto& [harm, intend] : intents) {
+        EXPECT_EQ(change_beside_copy(Pause::kWithoutTickets, intend), harm);
+        EXPECT_EQ(change_beside_copy(Pause::kBeforeTickets, intend), "whole") << harm;
+        EXPECT_EQ(change_beside_copy(Pause::kBeforeRequest, intend), "whole") << harm;
+    }
 }
 
 }  // namespace
