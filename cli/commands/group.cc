@@ -58,7 +58,9 @@ struct GroupCommand {
             if (!stream) return fail_usage(line, stream.error());
             config.streams.push_back({*stream});
         }
-        if (const int code = set_starts("--from", arguments.from, config); code != kDone) return code;
+        const auto place = parse_place(line, "--from", arguments.from, std::nullopt);
+        if (!place) return fail_usage(line, place.error());
+        if (const int code = set_starts("--from", *place, config); code != kDone) return code;
         const auto created = client.groups().create(name, config);
         if (!created) return fail(line, created.error());
         if (!*created && !arguments.if_not_exists) {
@@ -113,14 +115,19 @@ struct GroupCommand {
             return done(saved ? groups.reset_to_checkpoint(name, *saved) : saved.error());
         }
         const bool stays = arguments.reset_to == "current";
+        const auto place = parse_place(line, "--to", stays ? "head" : arguments.reset_to, std::nullopt);
+        if (!place) return fail_usage(line, place.error());
         // A position moves only its own stream.
-        if (stays || config->streams.size() > 1 || !arguments.streams.empty()) config = current_config();
+        const bool has_others = config->streams.size() > 1 || !arguments.streams.empty();
+        if (stays || (has_others && place->position)) {
+            if (const auto recovered = groups.recover_readers(name); !recovered) return fail(line, recovered.error());
+        }
+        if (stays || has_others) config = current_config();
         if (!config) return fail(line, config.error());
         if (const auto chosen = choose_streams(*config); !chosen) return fail_usage(line, chosen.error());
         if (config->streams.empty())
             return fail(line, {ErrorCode::kNotFound, "all streams of group " + name.to_string() + " were deleted"});
-        if (const int code = stays ? kDone : set_starts("--to", arguments.reset_to, *config); code != kDone)
-            return code;
+        if (const int code = stays ? kDone : set_starts("--to", *place, *config); code != kDone) return code;
         return done(groups.reset(name, *config));
     }
 
@@ -128,6 +135,8 @@ struct GroupCommand {
         return report(client.groups().reader_offline(name, arguments.name), "no longer has reader " + arguments.name,
                       {{"removed_reader", arguments.name}});
     }
+
+    int unmark() const { return report(client.groups().unmark(name), "has no mark", {{"marked", false}}); }
 
     int remove() const {
         const Result<void> removed = client.groups().remove(name);
@@ -187,23 +196,21 @@ private:
         return loaded;
     }
 
-    int set_starts(const std::string& option, const std::string& text, GroupConfig& config) const {
-        const auto place = parse_place(line, option, text, std::nullopt);
-        if (!place) return fail_usage(line, place.error());
-        if (place->position) {
-            const auto source = std::ranges::find(config.streams, place->position->stream, &GroupStream::stream);
+    int set_starts(const std::string& option, const StreamPlace& place, GroupConfig& config) const {
+        if (place.position) {
+            const auto source = std::ranges::find(config.streams, place.position->stream, &GroupStream::stream);
             if (source == config.streams.end()) {
                 return fail_usage(line, {ErrorCode::kInvalidArgument, option + ": the position belongs to stream " +
-                                                                          place->position->stream.to_string() +
+                                                                          place.position->stream.to_string() +
                                                                           ", which the group does not read"});
             }
-            source->from = place->position;
+            source->from = place.position;
             return kDone;
         }
         for (GroupStream& source : config.streams) {
             source.from.reset();
-            if (!place->tail && !place->time) continue;
-            auto position = locate(*place, source.stream, client.streams());
+            if (!place.tail && !place.time) continue;
+            auto position = locate(place, source.stream, client.streams());
             if (!position) return fail(line, position.error());
             source.from = std::move(*position);
         }
@@ -361,6 +368,7 @@ void add_group_commands(CLI::App& root, CommandLine& line) {
         "reset", &GroupCommand::reset, "Move a group to another position",
         "Running readers continue at the new position. 'millrace read --help' explains times.\n"
         "A reset takes deleted streams out of the group.\n"
+        "Readers with a bookmark must be stopped if any stream keeps its position.\n"
         "A Kafka group must have no members. It takes head, tail or a time, and --stream names the topics to move.\n"
         "Examples:\n"
         "  millrace group reset logs/indexer --to head\n"
@@ -381,10 +389,14 @@ void add_group_commands(CLI::App& root, CommandLine& line) {
         ->excludes(to);
 
     add("remove-reader", &GroupCommand::remove_reader, "Give a dead reader's segments to the other readers",
-        "Only the readers of Pravega's Java client need this; the group replaces other dead readers automatically.\n"
+        "The readers of Pravega's Java client need this; the group's live readers replace other dead ones.\n"
         "Examples:\n  millrace group remove-reader logs/indexer worker-3")
         ->add_option("READER", arguments->name, "The reader's name")
         ->required();
+    add("unmark", &GroupCommand::unmark, "Let readers without a bookmark join a group",
+        "A reader with a bookmark marks its group, because any other reader would take events from its output.\n"
+        "Stop those readers first. The group continues after their last commits.\n"
+        "Examples:\n  millrace group unmark shop/enricher");
     add("delete", &GroupCommand::remove, "Delete a group and its position; its running readers fail",
         "Examples:\n  millrace group delete logs/indexer");
 }

@@ -35,6 +35,7 @@ std::string group_as_tables(const GroupName& name, const GroupDescription& group
                        (is_partial ? "at least " : "") + with_commas(static_cast<std::uint64_t>(group.unread_bytes)) +
                        " unread bytes";
     if (group.config.subscription != GroupConfig::Subscription::kNone) text += ", subscriber";
+    if (group.marked) text += ", marked for readers with a bookmark";
     if (!group.pending_checkpoints.empty()) text += "\npending checkpoints: " + join(group.pending_checkpoints, ", ");
 
     std::vector<std::vector<std::string>> streams{{"STREAM", "UNREAD_BYTES"}};

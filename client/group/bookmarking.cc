@@ -9,6 +9,8 @@ namespace millrace::client::group {
 namespace {
 
 constexpr std::string_view kMarkerInfix = "#bookmark.";
+// A name among the distances, like a lease.
+constexpr const char* kGroupMark = "#marked";
 constexpr std::size_t kRecoveredAtOnceMax = 100;
 constexpr Millis kBookmarkRetryPause{200};
 
@@ -17,27 +19,14 @@ std::string marker_prefix(const Lease& lease) {
     return lease.reader + std::string{kMarkerInfix} + lease.key.substr(lease.key.rfind('.') + 1) + ".";
 }
 
-}  // namespace
+struct Marker {
+    std::string key;
+    std::string prefix;
+    std::int64_t number = 0;
+    bool has_ended = false;
+};
 
-std::vector<std::string> readers_without_bookmark(const State& state) {
-    std::set<std::string> prefixes;
-    for (const auto& [key, value] : state.distances) {
-        if (key.find(kMarkerInfix) != std::string::npos) prefixes.insert(key.substr(0, key.rfind('.') + 1));
-    }
-    if (prefixes.empty()) return {};
-    std::set<std::string> marked;
-    for (const Lease& lease : all_leases(state)) {
-        if (lease.holds(state) && prefixes.contains(marker_prefix(lease))) marked.insert(lease.reader);
-    }
-    std::vector<std::string> readers;
-    for (const auto& [reader, offsets] : state.assigned) {
-        if (!marked.contains(reader)) readers.push_back(reader);
-    }
-    return readers;
-}
-
-std::vector<Bookmarking::Marker> Bookmarking::markers() const {
-    const State& state = replica_.state();
+std::vector<Marker> markers_of(const State& state) {
     std::set<std::string> in_force;
     for (const Lease& lease : all_leases(state)) {
         if (lease.holds(state)) in_force.insert(marker_prefix(lease));
@@ -50,20 +39,95 @@ std::vector<Bookmarking::Marker> Bookmarking::markers() const {
         const std::string prefix = key.substr(0, key.rfind('.') + 1);
         const auto number = parse_number<std::int64_t>(std::string_view{key}.substr(prefix.size()));
         if (!number || *number < 0) continue;
-        all.push_back({key, *number, prefix == marker_prefix(lease_), !in_force.contains(prefix)});
+        all.push_back({key, prefix, *number, !in_force.contains(prefix)});
         latest[key.substr(0, infix)] = std::max(latest[key.substr(0, infix)], *number);
     }
     for (Marker& one : all) one.has_ended |= one.number < latest.at(one.key.substr(0, one.key.find(kMarkerInfix)));
     return all;
 }
 
+Membership membership_in(const State& state, std::int64_t number, std::string reader) {
+    return {std::string{as_text(state.config.id)}, state.config.generation, number, std::move(reader)};
+}
+
+Task<Result<std::vector<Position>>> ask_for_offsets(ClientCore& client, const Replica& replica, std::string reader,
+                                                    std::vector<std::int64_t> ended) {
+    std::vector<std::int64_t> marked;
+    for (const Marker& one : markers_of(replica.state())) marked.push_back(one.number);
+    return recover_bookmarks(client, {replica.group().scope, replica.group().group},
+                             membership_in(replica.state(), replica.revision(), std::move(reader)), std::move(marked),
+                             std::move(ended));
+}
+
+// The state has no update that sets an offset, so `reader` acquires and releases each segment.
+void raise_offsets(const State& state, const std::string& reader, const std::vector<Position>& positions,
+                   Updates& updates) {
+    for (const Position& position : positions) {
+        for (const auto& [id, offset] : position.offsets) {
+            const auto stored = state.unassigned.find({id, position.stream});
+            if (stored == state.unassigned.end() || stored->second < 0 || stored->second >= offset) continue;
+            if (MR_MUTANT("bookmarks.recover_no_offsets")) continue;
+            updates.emplace_back(Acquire{reader, stored->first});
+            updates.emplace_back(Release{reader, stored->first, offset});
+        }
+    }
+}
+
+}  // namespace
+
+// A reader of an older version leaves only its marker.
+bool is_marked(const State& state) { return state.distances.contains(kGroupMark) || !markers_of(state).empty(); }
+
+void keep_mark(const State& before, Updates& updates) {
+    if (is_marked(before)) updates.emplace_back(SetDistance{kGroupMark, kDistanceMin});
+}
+
+Task<Result<void>> recover_ended_stays(ClientCore& client, Replica& replica, bool unmarks) {
+    // No real reader can have this name.
+    const std::string helper = "#recovery";
+    for (;;) {
+        std::vector<Marker> all = markers_of(replica.state());
+        if (const auto live = std::ranges::find(all, false, &Marker::has_ended); live != all.end()) {
+            const std::string group = replica.group().to_string();
+            const std::string reader = live->key.substr(0, live->key.find(kMarkerInfix));
+            co_return Error{
+                ErrorCode::kFailedPrecondition,
+                "reader " + reader + " of group " + group + " has a bookmark, which may be ahead of the " +
+                    "group's position. Stop that reader, or if it is dead, run `millrace group remove-reader " + group +
+                    " " + reader + "`"};
+        }
+        Updates updates;
+        if (!all.empty()) {
+            all.resize(std::min(all.size(), kRecoveredAtOnceMax));
+            std::vector<std::int64_t> ended;
+            for (const Marker& one : all) ended.push_back(one.number);
+            MR_CO_TRY(const auto positions, co_await ask_for_offsets(client, replica, "", std::move(ended)));
+            updates.emplace_back(AddReader{helper});
+            raise_offsets(replica.state(), helper, positions, updates);
+            updates.emplace_back(RemoveReader{helper});
+            for (const Marker& one : all) updates.emplace_back(RemoveReader{one.key});
+            keep_mark(replica.state(), updates);
+        } else if (unmarks && is_marked(replica.state())) {
+            // No reader may come that would delete the bookmarks.
+            MR_CO_TRY_VOID(co_await ask_for_offsets(client, replica, "", {}));
+            updates.emplace_back(RemoveReader{kGroupMark});
+        } else {
+            co_return ok();
+        }
+        MR_CO_TRY(const bool written, co_await replica.try_write(std::move(updates)));
+        if (!written) MR_CO_TRY_VOID(co_await replica.refresh());
+    }
+}
+
 void Bookmarking::add_join(Updates& updates) {
+    updates.emplace_back(SetDistance{kGroupMark, kDistanceMin});
     updates.emplace_back(SetDistance{marker_prefix(lease_) + std::to_string(replica_.revision()), kDistanceMin});
 }
 
 bool Bookmarking::follow_state() {
-    const std::vector<Marker> all = markers();
-    const auto own = std::ranges::find_if(all, [](const Marker& one) { return one.is_own && !one.has_ended; });
+    const std::vector<Marker> all = markers_of(replica_.state());
+    const auto own = std::ranges::find_if(
+        all, [this](const Marker& one) { return one.prefix == marker_prefix(lease_) && !one.has_ended; });
     const std::optional<std::int64_t> number = own == all.end() ? std::nullopt : std::optional{own->number};
     if (std::exchange(number_, number) != number) bookmark_.reset();
     has_ended_markers_ = std::ranges::any_of(all, &Marker::has_ended);
@@ -91,16 +155,7 @@ bool Bookmarking::may_acquire() const {
 
 void Bookmarking::add_recovery(Updates& updates) {
     if (!recovery_) return;
-    const Offsets& unassigned = replica_.state().unassigned;
-    for (const Position& position : recovery_->positions) {
-        for (const auto& [id, offset] : position.offsets) {
-            const auto stored = unassigned.find({id, position.stream});
-            if (stored == unassigned.end() || stored->second < 0 || stored->second >= offset) continue;
-            if (MR_MUTANT("bookmarks.recover_no_offsets")) continue;
-            updates.emplace_back(Acquire{lease_.reader, stored->first});
-            updates.emplace_back(Release{lease_.reader, stored->first, offset});
-        }
-    }
+    raise_offsets(replica_.state(), lease_.reader, recovery_->positions, updates);
     for (const std::string& key : recovery_->keys) updates.emplace_back(RemoveReader{key});
 }
 
@@ -109,22 +164,14 @@ void Bookmarking::add_departure(Updates& updates) const {
         updates.emplace_back(RemoveReader{marker_prefix(lease_) + std::to_string(*number_)});
 }
 
-Membership Bookmarking::membership(std::int64_t number) const {
-    const Config& config = replica_.state().config;
-    return {std::string{as_text(config.id)}, config.generation, number, lease_.reader};
-}
-
 Task<Result<std::vector<Position>>> Bookmarking::ask_for(std::vector<std::int64_t> ended) {
-    std::vector<std::int64_t> marked;
-    for (const Marker& one : markers()) marked.push_back(one.number);
-    return recover_bookmarks(client_, {replica_.group().scope, replica_.group().group}, membership(replica_.revision()),
-                             std::move(marked), std::move(ended));
+    return ask_for_offsets(client_, replica_, lease_.reader, std::move(ended));
 }
 
 Task<Result<void>> Bookmarking::recover() {
     Recovery recovery;
     std::vector<std::int64_t> ended;
-    for (const Marker& one : markers()) {
+    for (const Marker& one : markers_of(replica_.state())) {
         if (!one.has_ended || ended.size() == kRecoveredAtOnceMax) continue;
         recovery.keys.push_back(one.key);
         ended.push_back(one.number);
@@ -139,7 +186,7 @@ Task<Result<void>> Bookmarking::open() {
     if (bookmark_ || !number_ || number_ == ended_number_) co_return ok();
     const std::int64_t number = *number_;
     MR_CO_TRY(auto bookmark, co_await BookmarkCore::open(client_, {replica_.group().scope, replica_.group().group},
-                                                         membership(number)));
+                                                         membership_in(replica_.state(), number, lease_.reader)));
     if (number_ == number && ended_number_ != number) bookmark_ = std::move(bookmark);
     co_return ok();
 }

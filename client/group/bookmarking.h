@@ -13,8 +13,12 @@
 
 namespace millrace::client::group {
 
-// Returns the readers that have no bookmark, if any other reader has one or has left its marker.
-std::vector<std::string> readers_without_bookmark(const State& state);
+// Whether the group admits only readers with a bookmark.
+bool is_marked(const State& state);
+// Call this after an update that restarts the group, which would drop its mark.
+void keep_mark(const State& before, Updates& updates);
+// Stores the offsets of all ended stays, as the next reader would. kFailedPrecondition: a stay has not ended.
+Task<Result<void>> recover_ended_stays(ClientCore& client, Replica& replica, bool unmarks);
 
 class Bookmarking {
 public:
@@ -22,7 +26,7 @@ public:
     Bookmarking(ClientCore& client, Replica& replica, const Lease& lease, std::function<void()> changed)
         : client_{client}, replica_{replica}, lease_{lease}, changed_{std::move(changed)} {}
 
-    // Adds the marker to the record that joins the group.
+    // Adds the marker and the mark to the record that joins the group.
     void add_join(Updates& updates);
     // Looks at the state, and starts the calls that it needs. Returns false if the reader must leave, because its stay
     // has ended. REQUIRES: the lease holds.
@@ -44,19 +48,11 @@ public:
     Task<void> stop() { return gate_.close(); }
 
 private:
-    struct Marker {
-        std::string key;
-        std::int64_t number = 0;
-        bool is_own = false;
-        bool has_ended = false;
-    };
     struct Recovery {
         std::vector<std::string> keys;
         std::vector<Position> positions{};
     };
 
-    std::vector<Marker> markers() const;
-    Membership membership(std::int64_t number) const;
     Task<Result<std::vector<Position>>> ask_for(std::vector<std::int64_t> ended);
     Task<Result<void>> recover();
     Task<Result<void>> open();

@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "client/group/balance.h"
+#include "client/group/bookmarking.h"
 #include "client/group/calls.h"
 #include "client/group/config.h"
 
@@ -56,7 +57,10 @@ Millis Duties::add_due(const std::string& reader, Updates& updates) {
     const Millis left = until_checkpoint(now);
     if (left.count() <= 0) begin_checkpoint(state, random_name(client_.runtime.random, "auto"), updates);
     if (state.config.generation >= reset_generation_) reset_.reset();
-    if (reset_) updates.push_back(*reset_);
+    if (reset_) {
+        updates.push_back(*reset_);
+        keep_mark(state, updates);
+    }
     return left;
 }
 

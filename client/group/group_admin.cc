@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "client/group/bookmarking.h"
 #include "client/group/calls.h"
 #include "client/group/config.h"
 #include "client/group/duties.h"
@@ -132,6 +133,7 @@ Task<Result<GroupDescription>> GroupAdmin::description_of(State state) {
     }
     GroupDescription description;
     description.config = to_public_config(state.config);
+    description.marked = is_marked(state);
     description.generation = state.config.generation;
     const auto leased = leased_readers(state);
     for (const auto& [reader, held] : state.assigned)
@@ -174,6 +176,12 @@ Task<Result<void>> GroupAdmin::reader_offline(GroupName group, std::string reade
         return updates;
     };
     MR_CO_TRY_VOID(co_await with_replica(group, [&](Replica& replica) { return replica.write(decide); }));
+    co_return ok();
+}
+
+Task<Result<void>> GroupAdmin::recover_readers(GroupName group, bool unmarks) {
+    const auto recover = [&](Replica& replica) { return recover_ended_stays(client_, replica, unmarks); };
+    MR_CO_TRY_VOID(co_await with_replica(std::move(group), recover));
     co_return ok();
 }
 
@@ -256,7 +264,10 @@ Task<Result<void>> GroupAdmin::reset(GroupName group, GroupConfig config) {
         auto first = co_await first_state(client_, next);
         if (!first) co_return std::move(first).error().with_unknown_fate();
         co_return co_await replica.write([&](const State& state) {
-            return state.config.generation < next.generation ? Updates{*first} : Updates{};
+            if (state.config.generation >= next.generation) return Updates{};
+            Updates updates{*first};
+            keep_mark(state, updates);
+            return updates;
         });
     };
     MR_CO_TRY_VOID(co_await with_replica(group, restart));

@@ -20,6 +20,7 @@ public:
     Task<Result<GroupDescription>> describe_within(GroupName group, ReplayLimits& limits);
     Task<Result<void>> remove(GroupName group);
     Task<Result<void>> reader_offline(GroupName group, std::string reader);
+    Task<Result<void>> recover_readers(GroupName group, bool unmarks);
     Task<Result<Checkpoint>> checkpoint(GroupName group, std::string name, std::chrono::milliseconds timeout);
     Task<Result<Checkpoint>> last_checkpoint(GroupName group);
     Task<Result<void>> reset(GroupName group, GroupConfig config);

@@ -28,6 +28,8 @@ public:
     Result<void> reader_offline(const GroupName& name, const std::string& reader) override {
         return call(&Admin::reader_offline, name, reader);
     }
+    Result<void> recover_readers(const GroupName& name) override { return call(&Admin::recover_readers, name, false); }
+    Result<void> unmark(const GroupName& name) override { return call(&Admin::recover_readers, name, true); }
     Result<Checkpoint> checkpoint(const GroupName& name, const std::string& checkpoint,
                                   std::chrono::milliseconds timeout) override {
         return call(&Admin::checkpoint, name, checkpoint, timeout);

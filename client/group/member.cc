@@ -141,6 +141,13 @@ Result<Updates> Member::plan_outside() {
     const State& state = replica_.state();
     if (std::exchange(inside_, false) && !farewell_sent_) report_loss();
     if (leaving_) return Error{ErrorCode::kClosed, "the reader has left its group"};
+    if (!bookmarking_ && is_marked(state)) {
+        const std::string group = replica_.group().to_string();
+        return Error{
+            ErrorCode::kFailedPrecondition,
+            "reader group " + group + " is marked for readers with a bookmark, whose output would lack the events " +
+                "that this reader takes. Use another group, or end that with `millrace group unmark " + group + "`"};
+    }
     Updates updates;
     if (state.assigned.contains(name())) {
         MR_TRY(const bool dead, namesake_is_dead());
@@ -173,7 +180,6 @@ Result<Updates> Member::plan_inside() {
     if (ended_) return *ended_;
     const State& state = replica_.state();
     const Millis now = uptime();
-    warn_of_missing_bookmarks();
     if (bookmarking_ && !bookmarking_->follow_state()) {
         // The marker stays, so the offsets that the bookmark really has are recovered as those of a dead reader.
         Updates removal;
@@ -227,17 +233,6 @@ void Member::add_evictions(Updates& updates) const {
     for (const Lease& lease : all_leases(replica_.state())) {
         if (!lease.holds(replica_.state())) updates.emplace_back(RemoveReader{lease.key});
     }
-}
-
-// Every reader warns, because the one without a bookmark may be Pravega's or an older one.
-void Member::warn_of_missing_bookmarks() {
-    std::vector<std::string> readers = readers_without_bookmark(replica_.state());
-    for (const std::string& reader : readers) {
-        if (std::ranges::binary_search(without_bookmark_, reader)) continue;
-        MR_LOG_WARN("a reader has no bookmark, so the group's results are not exactly once",
-                    {"group", replica_.group().to_string()}, {"reader", reader});
-    }
-    without_bookmark_ = std::move(readers);
 }
 
 Task<Result<void>> Member::commit() {

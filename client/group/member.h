@@ -49,7 +49,6 @@ private:
     // Whether the existing reader with the same name is dead. kAlreadyExists: that reader is alive.
     Result<bool> namesake_is_dead();
     void add_evictions(Updates& updates) const;
-    void warn_of_missing_bookmarks();
     void end(Error reason);
 
     ClientCore& client_;
@@ -77,7 +76,6 @@ private:
     Millis settle_at_{};
     Millis idle_for_{};  // the delay until the next round, if the last plan was empty
     std::set<std::int64_t> namesake_heartbeats_;
-    std::vector<std::string> without_bookmark_;  // sorted; the log has named these readers
     std::optional<Error> ended_;
     Signal changed_;
     Gate gate_;

@@ -43,6 +43,7 @@ std::string group_as_json(const GroupName& name, const GroupDescription& group) 
     return json_text({{"scope", name.scope},
                       {"group", name.group},
                       {"generation", group.generation},
+                      {"marked", group.marked},
                       {"subscription", subscription_word(group.config.subscription)},
                       {"checkpoint_interval_ms", group.config.checkpoint_interval.count()},
                       {"unread_bytes", group.unread_bytes},

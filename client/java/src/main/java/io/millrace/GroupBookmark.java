@@ -103,8 +103,9 @@ final class GroupBookmark {
         current = null;
     }
 
-    /** Adds the marker to the record that joins the group at this offset of its log. */
+    /** Adds the marker and the group's mark to the record that joins the group at this offset of its log. */
     void addMarker(long revision, List<GroupUpdate> updates) {
+        updates.add(Marker.groupMark());
         updates.add(new Marker(lease.reader(), lease.session(), revision).addition());
     }
 

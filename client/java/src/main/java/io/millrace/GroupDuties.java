@@ -77,7 +77,9 @@ final class GroupDuties {
         long left = untilCheckpoint(state, now);
         if (left <= 0) state.beginCheckpoint(randomName("auto"), updates);
         Reset due = reset;
-        if (due != null && state.settings.generation() < due.generation) updates.add(due.first);
+        if (due != null && state.settings.generation() < due.generation) {
+            updates.addAll(Marker.restart(state, due.first));
+        }
         return left;
     }
 

@@ -43,7 +43,6 @@ final class GroupMember implements Core.Drain {
     private boolean stale = true;
 
     /** The log has named these readers. */
-    private Set<String> withoutBookmark = Set.of();
 
     private boolean inside;
     private boolean farewellSent;
@@ -282,6 +281,13 @@ final class GroupMember implements Core.Drain {
         List<GroupUpdate> updates = new ArrayList<>();
         left = leaving;
         if (left) return updates;
+        if (bookmark == null && Marker.isGroupMarked(state)) {
+            throw new MillraceException(
+                    Code.FAILED_PRECONDITION,
+                    "reader group " + replica.group + " is marked for readers with a bookmark, whose output would lack"
+                            + " the events that this reader takes. Use another group, or end that with"
+                            + " `millrace group unmark " + replica.group + "`");
+        }
         if (state.assigned.containsKey(lease.reader())) {
             idleFor = detector.interval();
             if (!isNamesakeDead(state)) return updates;
@@ -312,7 +318,6 @@ final class GroupMember implements Core.Drain {
     private List<GroupUpdate> planInside(GroupState state, long now) {
         String name = lease.reader();
         inside = true;
-        warnOfMissingBookmarks(state);
         if (inbox.failure() != null) leaving = true;
         // This comes before the progress is read, because a closing reader settles first.
         boolean leaves = leaving;
@@ -354,19 +359,6 @@ final class GroupMember implements Core.Drain {
         idleFor = Math.min(Math.min(untilHeartbeat, untilCheckpoint), settleAt - now);
         boolean due = plan.news() || freed || updates.size() > own || untilHeartbeat <= 0 || !storing.isDone();
         return due ? updates : List.of();
-    }
-
-    /** Every reader warns, because the one without a bookmark may be Pravega's or an older one. */
-    private void warnOfMissingBookmarks(GroupState state) {
-        Set<String> readers = Marker.readersWithout(state);
-        for (String reader : readers) {
-            if (withoutBookmark.contains(reader)) continue;
-            LOG.warn(
-                    "reader {} has no bookmark, so the results of group {} are not exactly once",
-                    reader,
-                    replica.group);
-        }
-        withoutBookmark = readers;
     }
 
     private void addEvictions(GroupState state, List<GroupUpdate> updates) {

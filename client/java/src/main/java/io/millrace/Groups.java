@@ -294,7 +294,8 @@ public final class Groups {
             long generation = next.generation() + 1;
             try {
                 GroupUpdate first = calls.firstState(next.as(next.id(), generation));
-                replica.write(state -> state.settings.generation() < generation ? List.of(first) : List.of());
+                replica.write(
+                        state -> state.settings.generation() < generation ? Marker.restart(state, first) : List.of());
             } catch (MillraceException failure) {
                 throw failure.during("the reset of reader group " + group + " has begun")
                         .withEffect(true);

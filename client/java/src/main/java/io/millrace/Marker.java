@@ -4,8 +4,6 @@ package io.millrace;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
-import java.util.Set;
-import java.util.TreeSet;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
@@ -18,6 +16,7 @@ import java.util.regex.Pattern;
  */
 record Marker(String reader, String session, long number) {
     private static final Pattern KEY = Pattern.compile("([^#]*)#bookmark\\.(0|[1-9]\\d{0,19})\\.(0|[1-9]\\d{0,17})");
+    private static final String GROUP_MARK = "#marked";
 
     static List<Marker> all(GroupState state) {
         List<Marker> markers = new ArrayList<>();
@@ -40,17 +39,18 @@ record Marker(String reader, String session, long number) {
                 .toList();
     }
 
-    /** Returns the readers that have no bookmark, if any other reader has one or has left its marker. */
-    static Set<String> readersWithout(GroupState state) {
-        List<Marker> all = all(state);
-        if (all.isEmpty()) return Set.of();
-        Set<String> readers = new TreeSet<>(state.assigned.keySet());
-        for (Lease lease : Lease.all(state)) {
-            if (lease.holds(state) && all.stream().anyMatch(one -> one.belongsTo(lease))) {
-                readers.remove(lease.reader());
-            }
-        }
-        return readers;
+    /** Returns whether the group admits only readers with a bookmark. One of an older version leaves only its marker. */
+    static boolean isGroupMarked(GroupState state) {
+        return state.distances.containsKey(GROUP_MARK) || !all(state).isEmpty();
+    }
+
+    static GroupUpdate groupMark() {
+        return new GroupUpdate.SetDistance(GROUP_MARK, GroupState.DISTANCE_MIN, Map.of(), Map.of());
+    }
+
+    /** Returns the updates that restart a group, and keep its mark. */
+    static List<GroupUpdate> restart(GroupState before, GroupUpdate first) {
+        return isGroupMarked(before) ? List.of(first, groupMark()) : List.of(first);
     }
 
     boolean belongsTo(Lease lease) {

@@ -61,14 +61,14 @@ public class GroupDecisionsTest {
     }
 
     @Test
-    public void aReaderLacksABookmarkOnlyBesideAMarkerOfAnotherStay() {
+    public void theMarkerOfAnOlderReaderMarksTheGroupBeyondAReset() {
         beat(mine);
-        apply(new AddReader("pravega"));
-        assertEquals(Set.of(), Marker.readersWithout(state));
-        apply(new Marker("me", "1", 0).addition());
-        assertEquals(Set.of("me", "pravega"), Marker.readersWithout(state));
-        apply(new Marker("me", mine.session(), 1).addition());
-        assertEquals(Set.of("pravega"), Marker.readersWithout(state));
+        assertFalse(Marker.isGroupMarked(state));
+        Marker marker = new Marker("older", "1", 0);
+        apply(marker.addition());
+        state = state.after(Marker.restart(state, marker.removal()));
+        assertEquals(List.of(), Marker.all(state));
+        assertTrue(Marker.isGroupMarked(state));
     }
 
     @Test
