@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// millrace bookmark list|describe|delete
+// millrace bookmark list|describe|unmark|delete
 #include <CLI/CLI.hpp>
 #include <nlohmann/json.hpp>
 
@@ -57,6 +57,7 @@ int print_bookmark(const CommandLine& line, const BookmarkName& name, BookmarkMa
     for (const auto& [position, unread] : bookmark->streams)
         rows.push_back({unread_text(unread), position.to_string()});
     std::string text = "bookmark " + name.to_string() + ", committed " + commit_time(*bookmark);
+    if (bookmark->marked) text += ", marked by a Flink job";
     if (rows.size() > 1) text += "\n" + format_table(rows);
     if (line.json()) text = server::json_text(server::bookmark_as_json(name.scope, *bookmark));
     return print_line(line, text) ? kDone : kFailed;
@@ -67,6 +68,13 @@ int remove_bookmark(const CommandLine& line, const BookmarkName& name, BookmarkM
     return report_done(
         line, line.json() ? server::json_text({{"scope", name.scope}, {"bookmark", name.bookmark}, {"deleted", true}})
                           : "bookmark " + name.to_string() + " deleted");
+}
+
+int unmark_bookmark(const CommandLine& line, const BookmarkName& name, BookmarkManager& bookmarks) {
+    if (const auto cleared = bookmarks.unmark(name); !cleared) return fail(line, cleared.error());
+    return report_done(
+        line, line.json() ? server::json_text({{"scope", name.scope}, {"bookmark", name.bookmark}, {"marked", false}})
+                          : "bookmark " + name.to_string() + " has no mark");
 }
 
 template <class Act>
@@ -102,6 +110,8 @@ void add_bookmark_commands(CLI::App& root, CommandLine& line) {
         });
     };
     add("describe", "Print a bookmark's position and lag in each stream", print_bookmark);
+    add("unmark", "Let any program open a bookmark that a Flink job has marked; that job's last output may be missing",
+        unmark_bookmark);
     add("delete", "Delete a bookmark; a program that has it open can commit no more", remove_bookmark);
 }
 

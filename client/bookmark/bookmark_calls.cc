@@ -50,6 +50,7 @@ BookmarkDescription to_description(const records::Bookmark& bookmark) {
     for (Position& position : to_positions(bookmark.positions())) description.streams.push_back({std::move(position)});
     if (bookmark.committed_ms() != 0)
         description.committed_at.emplace(std::chrono::milliseconds{bookmark.committed_ms()});
+    description.marked = bookmark.mark_stamp() != 0;
     return description;
 }
 
@@ -213,6 +214,19 @@ Task<Result<BookmarkDescription>> with_lag(ClientCore& client, BookmarkDescripti
         }
     }
     co_return bookmark;
+}
+
+Task<Result<void>> unmark_bookmark(ClientCore& client, BookmarkName name) {
+    MR_CO_TRY(BookmarkRequest request, bookmark_request(name));
+    records::Bookmark seen;
+    MR_CO_TRY_VOID(
+        co_await call_for_bookmark(client, proto::kDescribeBookmarkMethod, request.SerializeAsString(), seen));
+    if (seen.mark_stamp() == 0) co_return ok();
+    request.set_unmarks(seen.mark_stamp());
+    request.set_request(client.runtime.random.next() | 1);
+    request.set_for_others(true);
+    MR_CO_TRY_VOID(co_await fencing_call(client, proto::kOpenBookmarkMethod, std::move(request)));
+    co_return ok();
 }
 
 Task<Result<void>> delete_bookmark(ClientCore& client, BookmarkName name) {

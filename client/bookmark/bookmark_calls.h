@@ -59,6 +59,7 @@ Task<Result<void>> visit_bookmarks(ClientCore& client, std::string scope,
                                    std::function<void(BookmarkDescription)> visit);
 // Fills in the unread bytes.
 Task<Result<BookmarkDescription>> with_lag(ClientCore& client, BookmarkDescription bookmark);
+Task<Result<void>> unmark_bookmark(ClientCore& client, BookmarkName name);
 Task<Result<void>> delete_bookmark(ClientCore& client, BookmarkName name);
 
 std::unique_ptr<BookmarkManager> make_bookmark_manager(ClientCore& client);

@@ -45,6 +45,9 @@ public:
         }
         return bookmarks;
     }
+    Result<void> unmark(const BookmarkName& name) override {
+        return block_on<void>(client_.home, [&] { return unmark_bookmark(client_, name); });
+    }
     Result<void> remove(const BookmarkName& name) override {
         return block_on<void>(client_.home, [&] { return delete_bookmark(client_, name); });
     }

@@ -29,6 +29,7 @@ nlohmann::ordered_json bookmark_as_json(const std::string& scope, const Bookmark
     return {{"scope", scope},
             {"bookmark", bookmark.name},
             {"reader", bookmark.reader.empty() ? Json() : Json(bookmark.reader)},
+            {"marked", bookmark.marked},
             {"committed_ms", or_null(committed_ms)},
             {"unread_bytes", or_null(unread_bytes_of(bookmark))},
             {"streams", std::move(streams)}};
