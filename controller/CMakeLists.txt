@@ -43,7 +43,8 @@ millrace_test(controller_retention SOURCES retention/age_clock_test.cc retention
 millrace_test(controller_service SOURCES service/config_test.cc service/conversations_test.cc service/cuts_test.cc service/hostile_metadata_test.cc
     service/marks_test.cc service/reader_groups_test.cc service/service_test.cc service/writers_test.cc
   USES controller controller_testing metadata_testing sim LABELS sim)
-millrace_test(controller_topics SOURCES service/partitions_test.cc service/topic_faults_test.cc service/topics_test.cc
+millrace_test(controller_topics SOURCES service/growth_test.cc service/partitions_test.cc service/topic_faults_test.cc
+    service/topics_test.cc
   USES controller controller_testing metadata_testing sim LABELS sim)
 millrace_test(controller_tables SOURCES tables/tables_test.cc USES controller controller_testing metadata_testing sim LABELS sim)
 millrace_test(controller_segments SOURCES segments/wire_segments_test.cc USES controller sim LABELS sim)

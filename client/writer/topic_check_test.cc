@@ -3,6 +3,7 @@
 // Tests when the writers of a client share the answer to whether their stream is a topic.
 #include "client/writer/staging.h"
 #include "client/writer/testing/writer_fixture.h"
+#include "common/model/routing_hash.h"
 
 namespace millrace::client::testing {
 namespace {
@@ -90,6 +91,30 @@ TEST(TopicRouting, IsKeptOnlyWhileEventsWaitForItsSegments) {
     staging.settle(staging.surrender(segment(1).id), true);
     EXPECT_FALSE(grow(2).expired());
     EXPECT_TRUE(second.expired());
+}
+
+TEST(TopicRouting, MovesABinaryKeyOnlyBehindItsOlderEvents) {
+    const std::string key = "\xff";
+    const double before = routing_position(key);
+    const double after = record_key_position(as_bytes(key));
+    const double border = (before + after) / 2;
+    const auto segment = [border](double position, int epoch) {
+        const bool is_low = position < border;
+        return SegmentRange{SegmentId::of(2 * epoch + (is_low ? 0 : 1), StreamEpoch{epoch}),
+                            is_low ? KeyRange{0, border} : KeyRange{border, 1}};
+    };
+    Staging staging{1 << 20, 1, {segment(0, 0), segment(1, 0)}};
+    const auto write = [&](double position) {
+        return staging.write(position, "value", {}, Staging::WhenFull::kWait, {}, key).value().segment;
+    };
+    staging.follow_topic(nullptr, {});
+    EXPECT_EQ(write(before), segment(before, 0).id);
+    staging.follow_topic(std::make_shared<const KeyRouting>(KeyRouting{StreamEpoch{2}}), {});
+    staging.replace(segment(after, 0).id, {}, {segment(after, 2)});
+    EXPECT_EQ(write(after), segment(before, 0).id);
+    staging.replace(segment(before, 0).id, {}, {segment(before, 2)});
+    EXPECT_EQ(write(after), segment(after, 2).id);
+    EXPECT_TRUE(staging.surrender(segment(before, 2).id).empty());
 }
 
 TEST(WriterOfAPlainStream, AsksNoMoreUntilItsSegmentsChange) {

@@ -147,7 +147,7 @@ TEST_F(Partitions, MergeBeforeTheyLoseKeys) {
     rescale(cluster_, kElastic, 0, 1, 4);
     partition(2).value();
     EXPECT_EQ(now().size(), 4u);
-    EXPECT_EQ(cluster_.record(kElastic)->current().sealed_size(), 1) << "each new segment follows all old ones";
+    EXPECT_EQ(now()[0].id.epoch(), StreamEpoch{4}) << "a merge and a barrier precede it";
 }
 
 TEST_F(Partitions, ADeletionOvertakesAScaleThatWaits) {
@@ -176,12 +176,10 @@ TEST_F(Partitions, ShowAScaleThatWaitsForKafkasTransactions) {
 TEST_F(Partitions, GrowByHalvingTheWidest) {
     const records::Topic before = make(2, {{"retention.bytes", "1000"}});
     rescale(cluster_, kElastic, 0, 1, 3);
-    const SegmentId untouched = now().back().id;
     EXPECT_EQ(partition(3).value().partitions_before(), 2);
     const store::StoredStream stream{*cluster_.record(kElastic), {}, {}};
     EXPECT_EQ(store::partition_keys(stream.record.topic()), (std::vector<KeyRange>{{0, 0.25}, {0.5, 1}, {0.25, 0.5}}));
     EXPECT_EQ(now().size(), 5u);
-    EXPECT_EQ(now().back().id, untouched);
     EXPECT_EQ(described().partitions(0).first_segment(), before.partitions(0).first_segment());
     EXPECT_EQ(stream.record.config().retention_param(), 3000);
     EXPECT_EQ(partition(16).value().containers(), 16);
@@ -302,10 +300,11 @@ TEST_F(Partitions, ShortenTheirPreludesWithEachTruncation) {
     EXPECT_NE(cluster_.ask(&Service::topics_version, {}).version(), version);
     delete_records(0, {{old[1].id.value, 40}});
     EXPECT_EQ(bytes(), 40);
-    EXPECT_FALSE(exists(old[0].id));
+    EXPECT_EQ(segment(kElastic, old[0].id.value).start, 80) << "the head waits at its end for the barrier";
     delete_records(0, {{now()[0].id.value, 0}, {now()[1].id.value, 0}});
     EXPECT_EQ(bytes(), 0);
     EXPECT_FALSE(cluster_.record(kElastic)->topic().has_prelude());
+    EXPECT_FALSE(exists(old[0].id));
 }
 
 TEST_F(Partitions, ListPreludesOfSeveralPages) {
@@ -371,6 +370,8 @@ protected:
         EXPECT_NE(cluster.ask(&Service::topics_version, {}).version(), version);
         EXPECT_EQ(wrong_partitions(cluster, kElastic), 0);
         EXPECT_TRUE(preludes_fit_segments(cluster, kElastic));
+        if (subject == Subject::kTopic)
+            EXPECT_EQ(cluster.record(kElastic)->topic().growths().at(0).ends_size(), before);
         EXPECT_THAT(audit(cluster), testing::IsEmpty());
         cluster.ask(&Service::delete_topic, topic_request("t"));
         EXPECT_THAT(cluster.segments.segments, testing::IsEmpty());

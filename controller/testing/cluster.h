@@ -30,6 +30,7 @@ public:
     metadata::MemoryMetadataStore metadata{world_.clock()};
 
     std::uint64_t epochs_before_head = 1;  // takes effect at the next restart
+    std::uint32_t level = kNewestLevel;
 
     explicit Cluster(std::uint64_t seed = 1);
     ~Cluster();
@@ -136,7 +137,7 @@ private:
 
     struct Process {
         explicit Process(Cluster& cluster)
-            : store{cluster.metadata, cluster.node_->runtime().clock},
+            : store{cluster.metadata, cluster.node_->runtime().clock, [&cluster] { return cluster.level; }},
               engine{cluster.node_->runtime(), store, cluster.segments, cluster.epochs_before_head},
               retention{cluster.node_->runtime(), store, cluster.segments, engine},
               service{cluster.node_->runtime(), store, cluster.segments, engine, topology} {}

@@ -280,13 +280,18 @@ TEST(ElasticPartition, WarnsOfAWriterThatIgnoresItsHash) {
     EXPECT_EQ(warnings(false, {0, 0.5}), 0);
 }
 
-TEST(ElasticPartition, RefusesAWriterThatIgnoresItsHashIfItCompacts) {
-    ElasticRig rig;
-    rig.settings = {.compacts = true, .kafka_hash = true};
-    rig.keys = {0, 0.5};
-    rig.open();
-    rig.commit(rig.create(kPartition, rig.keys));
-    EXPECT_EQ(rig.append(as_record_frames(keyed_records(3))).status, Stored::kInvalidArgument);
+TEST(ElasticPartition, RefusesAWriterThatIgnoresItsHashIfItCompactsOrEnforcesIt) {
+    const auto status = [](const PartitionSettings& settings, KeyRange keys) {
+        ElasticRig rig;
+        rig.settings = settings;
+        rig.keys = keys;
+        rig.open();
+        rig.commit(rig.create(kPartition, keys));
+        return rig.append(as_record_frames(keyed_records(3))).status;
+    };
+    EXPECT_EQ(status({.compacts = true, .kafka_hash = true}, {0, 0.5}), Stored::kInvalidArgument);
+    EXPECT_EQ(status({.kafka_hash = true, .enforces_hash = true}, {0, 0.5}), Stored::kInvalidArgument);
+    EXPECT_EQ(status({.kafka_hash = true, .enforces_hash = true}, {0, 1}), Stored::kOk);
 }
 
 class KafkaTransactions : public ::testing::Test, public ElasticRig {

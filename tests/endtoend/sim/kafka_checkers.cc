@@ -67,11 +67,6 @@ bool TopicChecker::is_in_prelude(std::int64_t offset) {
     return offset > kOffsetAfterPrelude / 2 && offset < kOffsetAfterPrelude;
 }
 
-void TopicChecker::set_keys_moving(bool moving) {
-    keys_move_ = moving;
-    moved_ = written_;
-}
-
 std::int64_t TopicChecker::will_delete_before(std::int32_t partition, std::int64_t offset) {
     partitions_.at(partition).start_max = std::max(partitions_.at(partition).start_max, offset);
     if (!is_in_prelude(offset)) return offset;
@@ -120,10 +115,8 @@ void TopicChecker::saw_event(const std::string& who, std::string_view value) {
     optional_.erase(origin);
     if (!reader.seen.insert(origin).second)
         return violations_.add(who, "record " + origin.to_string() + " comes twice");
-    const std::string key = key_of(value);
-    const bool has_moved = key != origin.writer && (keys_move_ || origin.sequence <= moved_[origin.writer]);
-    std::uint64_t& last = reader.last[key];
-    if (last > origin.sequence && !has_moved)
+    std::uint64_t& last = reader.last[key_of(value)];
+    if (last > origin.sequence)
         violations_.add(who, "record " + origin.to_string() + " follows " + std::to_string(last) + " of its key");
     last = std::max(last, origin.sequence);
 }

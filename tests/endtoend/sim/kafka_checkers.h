@@ -50,8 +50,6 @@ public:
     // Readers may miss this value of a transaction, unless the test calls keep() or one reader has seen it.
     void may_lose(std::string_view value) { optional_.insert(origin_of(value)); }
     void keep(std::string_view value) { optional_.erase(origin_of(value)); }
-    // While a topic gains partitions, the keys of Kafka's producers move to other segments and lose their order.
-    void set_keys_moving(bool moving);
     // Returns the start that the deletion must reach. In a prelude, that is the first byte of the event which stays.
     std::int64_t will_delete_before(std::int32_t partition, std::int64_t offset);
     Bounds known(std::int32_t partition) const { return partitions_.at(partition).known; }
@@ -112,8 +110,6 @@ private:
     std::set<Origin> optional_;
     std::set<Origin> forgotten_;  // also in optional_
     std::map<std::string, Reader> readers_;
-    bool keys_move_ = false;
-    std::map<std::string, std::uint64_t> moved_;  // written_ when the keys last moved
 };
 
 class GroupChecker {

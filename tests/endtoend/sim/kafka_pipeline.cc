@@ -38,7 +38,7 @@ Task<Result<void>> KafkaPipeline::make_topics() {
         shape->is_plain = random_.one_in(shape == &input_ ? 3 : 6);
         shape->partitions = static_cast<std::int32_t>(random_.between(1, scene_.partitions + 1));
         // Retention follows the wall clock, which jumps by years.
-        TopicConfig config{shape->partitions, {{"retention.ms", "-1"}}, {}, false};
+        TopicConfig config{shape->partitions, {{"retention.ms", "-1"}}, {}, random_.one_in(2)};
         config.stream.min_segments = shape->partitions;
         if (random_.one_in(3)) config.stream.scaling = {ScalingPolicy::By::kEvents, 5, 2};
         MR_CO_TRY_VOID(co_await (
@@ -88,20 +88,17 @@ Task<void> KafkaPipeline::grow(KafkaCaller& caller, Shape& shape) {
     while (!scene_.is_over && (shape.is_plain || shape.partitions < scene_.partitions)) {
         co_await caller.pause(0, scene_.has_faults ? 20'000 : 500);
         const std::int32_t count = shape.partitions + (shape.is_plain ? 0 : 1);
-        if (!shape.is_plain) shape.checker.set_keys_moving(true);
         const auto done = co_await client::set_partitions(client_, shape.stream, count, shape.is_plain, false);
         if (!done) {
             judge_refusal(caller, done.error());
             // The scales may have crossed too many borders. If an earlier call has worked, the topic tells its count.
             if (!shape.is_plain || done.error().fate() == Fate::kUnknown) continue;
-            shape.checker.set_keys_moving(true);  // a late copy of the call may still add partitions
             const auto topic = co_await client::describe_topic(client_, shape.stream);
             shape.partitions = topic ? static_cast<std::int32_t>(topic->partitions.size()) : std::max(count - 1, 1);
             continue;
         }
         if (shape.is_plain && scene_.has_faults) MR_PROBE("endtoend.stream_converted_among_faults");
         if (!shape.is_plain && scene_.has_faults) MR_PROBE("endtoend.topic_grew_among_faults");
-        if (!shape.is_plain) shape.checker.set_keys_moving(false);
         shape.is_plain = false;
         shape.partitions = count;
     }
@@ -127,16 +124,7 @@ Task<void> KafkaPipeline::commit_events(KafkaCaller& caller, Shape& shape) {
             (void)transaction.events()->write(routing_position(key), value, {});
         }
         co_await caller.pause(0, 4000);
-        bool has_committed = (co_await transaction.commit()).ok();
-        while (!has_committed && !scene_.is_over) {
-            (void)co_await transaction.abort();
-            const Result<TransactionStatus> status = co_await transaction.status();
-            if (status ? *status == TransactionStatus::kAborted : status.error().is(ErrorCode::kNotFound)) break;
-            has_committed = status && *status == TransactionStatus::kCommitted;
-            co_await caller.pause(100, 500);
-        }
-        co_await transaction.close();
-        if (!has_committed) continue;
+        if (!co_await commit_or_abort(caller, transaction)) continue;
         for (const std::string& value : values) shape.checker.keep(value);
     }
 }

@@ -122,6 +122,19 @@ Task<void> KafkaStage::write_events(KafkaCaller& caller) {
     --writers_;
 }
 
+Task<bool> KafkaStage::commit_or_abort(KafkaCaller& caller, client::TransactionCore& transaction) {
+    bool has_committed = (co_await transaction.commit()).ok();
+    while (!has_committed && !scene_.is_over) {
+        (void)co_await transaction.abort();
+        const Result<TransactionStatus> status = co_await transaction.status();
+        if (status ? *status == TransactionStatus::kAborted : status.error().is(ErrorCode::kNotFound)) break;
+        has_committed = status && *status == TransactionStatus::kCommitted;
+        co_await caller.pause(100, 500);
+    }
+    co_await transaction.close();
+    co_return has_committed;
+}
+
 Positions KafkaStage::offsets(std::int64_t which) {
     const auto found = std::make_shared<Positions>();
     start("the last asker", [this, found, which](KafkaCaller& caller) -> Task<void> {

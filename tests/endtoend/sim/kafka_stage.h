@@ -11,6 +11,7 @@
 #include <string>
 
 #include "client/client_core.h"
+#include "client/transaction/transaction_core.h"
 #include "client/writer/writer_core.h"
 #include "millrace/event_reader.h"
 #include "tests/endtoend/sim/kafka_clients.h"
@@ -49,6 +50,8 @@ protected:
     Positions& start_consumer(const std::string& name, Positions from);
     void start_reader(const std::string& name, StreamName stream, TakeEvent take);
     Task<void> write_events(KafkaCaller& caller);
+    // Returns once the outcome is known, and closes the transaction.
+    Task<bool> commit_or_abort(KafkaCaller& caller, client::TransactionCore& transaction);
     // Returns an answer of each partition's leader.
     Positions offsets(std::int64_t which);
 

@@ -13,6 +13,7 @@
 #include "common/keyvalue/testing/fake_engine.h"
 #include "common/model/segment_name.h"
 #include "proto/controller/kafka_groups.h"
+#include "proto/controller/queue_calls.h"
 #include "segmentstore/log/ledger/log_record_format.h"
 #include "segmentstore/port/data_port.h"
 #include "segmentstore/storage/history/storage_history.h"
@@ -195,6 +196,7 @@ segmentstore::Port SimNodes::open_kafka(Process& process, const std::string& hos
     options.channel = [&process](Endpoint node) { return process.rpc->channel(std::move(node)); };
     process.kafka.emplace(process.runtime, std::move(options));
     process.local_calls.add(std::string{proto::kKafkaGroupsMethod}, process.kafka->group_calls());
+    process.local_calls.add(std::string{proto::kKafkaQueuesMethod}, process.kafka->queue_calls());
     return process.kafka->kafka_port({host, kKafkaPort});
 }
 
