@@ -5,6 +5,7 @@
 
 #include <thread>
 
+#include "client/bytes/byte_segment.h"
 #include "client/control/controller_list.h"
 #include "client/reader/consumer.h"
 #include "client/reader/reader_core.h"
@@ -402,6 +403,19 @@ TEST_P(FailoverChaos, DeliversEachEventOnceAndInOrder) {
     EXPECT_TRUE(w.delivers_within(15s));
 }
 INSTANTIATE_TEST_SUITE_P(Seeds, FailoverChaos, sim::seeds(40), sim::seed_name);
+
+TEST(StoreFailover, AWriterSetsUpAgainWhenAnotherHasLearnedOfAMove) {
+    ThreeNodes w{{.segments = 1}};
+    ByteSegment writing{w.client, w.stream};
+    ByteSegment reading{w.client, w.stream};
+    for (ByteSegment* const one : {&writing, &reading}) EXPECT_TRUE(w.world.run([&] { return one->open(); }).ok());
+    EXPECT_TRUE(w.world.run([&] { return writing.append(0, Bytes::copy_of("x")); }).ok());
+    w.cluster.owners[writing.id()] = 1;
+    EXPECT_TRUE(w.world.run([&] { return reading.read(0); }).ok());
+    // The store throws on an append without a set-up.
+    EXPECT_TRUE(w.world.run([&] { return writing.append(1, Bytes::copy_of("y")); }).ok());
+    for (ByteSegment* const one : {&writing, &reading}) w.world.run([&] { return one->close(); });
+}
 
 }  // namespace
 }  // namespace millrace::client::testing

@@ -107,7 +107,11 @@ Task<Result<wire::Message>> SegmentPool::call(StreamName stream, SegmentId segme
     const wire::RequestId id = ++last_id_;
     const auto moved = [&] { return locations_.moved(stream, segment, endpoint); };
     const Deadline reply_by = reply_within ? within(*reply_within) : Deadline::never();
-    if (permission == Permission::kReadUpdate && std::exchange(write_token_, token) != token) ++write_tokens_;
+    if (permission == Permission::kReadUpdate && (write_token_ != token || write_lane_ != &lane)) {
+        write_token_ = token;
+        write_lane_ = &lane;
+        ++write_changes_;
+    }
     wire::Message request = make(id);
     std::optional<wire::Message> copy;
     if (!token->text.empty() && put_token(request, *token)) copy = request;

@@ -40,8 +40,9 @@ public:
 
     // The number of connections that have broken, even while idle. A change means that a store may have restarted.
     std::uint64_t broken() const;
-    // Changes whenever a writer must set up again: a connection has broken, or there is a new token for writing.
-    std::uint64_t setups_outdated() const { return broken() + write_tokens_; }
+    // Changes whenever a writer must set up again: a connection has broken, or writes get a new token or another lane.
+    // The lane changes without a failure if another part of the client has learned that the segment has moved.
+    std::uint64_t setups_outdated() const { return broken() + write_changes_; }
 
     // Ends all calls.
     Task<void> close();
@@ -79,9 +80,10 @@ private:
     std::map<std::string, std::vector<std::unique_ptr<Lane>>> lanes_;  // by address
     std::set<std::string> suspect_;  // the segments to look up again, because their last call failed
     wire::RequestId last_id_ = 0;
-    std::uint64_t replaced_ = 0;  // the number of broken connections that were replaced
-    TokenPtr write_token_;        // the last one used
-    std::uint64_t write_tokens_ = 0;
+    std::uint64_t replaced_ = 0;        // the number of broken connections that were replaced
+    TokenPtr write_token_;              // the last one used
+    const Lane* write_lane_ = nullptr;  // likewise; it may be gone
+    std::uint64_t write_changes_ = 0;
     Gate gate_;
 };
 

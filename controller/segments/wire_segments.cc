@@ -2,6 +2,7 @@
 #include "controller/segments/wire_segments.h"
 
 #include <chrono>
+#include <set>
 
 #include "common/transport/hello.h"
 #include "common/transport/requests.h"
@@ -41,6 +42,7 @@ struct WireSegments::Link {
 
     transport::Connection connection;
     transport::Requests<> requests;
+    std::set<WriterId> writers;  // those that are set up for their next append
 };
 
 WireSegments::WireSegments(Runtime runtime, Endpoint store, TokenSource token, WantedStore wanted)
@@ -141,7 +143,15 @@ Task<Result<wire::Message>> WireSegments::ask(std::string segment, wire::Message
 }
 
 Task<Result<wire::Message>> WireSegments::ask(wire::Message message, Deadline deadline, wire::CreationTicket ticket) {
-    const auto encode = [&message, ticket](wire::RequestId id, std::string token, ByteBuffer& frame) {
+    // A store takes an append without a set-up for a faulty client, and closes the connection under all other calls.
+    if (const auto* const append = std::get_if<wire::ConditionalAppend>(&message);
+        append != nullptr && (!link_ || link_->writers.erase(append->writer_id) == 0)) {
+        co_return Error{ErrorCode::kUnavailable,
+                        "the connection to the segment store " + store_.to_string() + " has changed since the set-up"};
+    }
+    const auto encode = [this, &message, ticket](wire::RequestId id, std::string token, ByteBuffer& frame) {
+        if (const auto* const set_up = std::get_if<wire::SetupAppend>(&message); set_up != nullptr && link_)
+            link_->writers.insert(set_up->writer_id);
         wire::RequestId* const own_id = wire::request_id_in(message);
         if (own_id != nullptr) *own_id = id;
         if (std::string* const place = wire::token_in(message); place != nullptr && !token.empty())

@@ -118,6 +118,24 @@ TEST_F(WireSegmentsTest, AnIdleConnectionThatBrokeIsReplaced) {
     EXPECT_EQ(store_.connections, 2u);
 }
 
+TEST_F(WireSegmentsTest, AnAppendGoesOnlyToTheConnectionOfItsSetUp) {
+    const std::string segment = "s/x/0.#epoch.0";
+    const auto ask = [&](const wire::Message& request) {
+        return world_.run([&] { return segments_->ask(segment, request, in(5s)); });
+    };
+    const wire::SetupAppend set_up{0, {}, segment, ""};
+    const wire::ConditionalAppend append{{}, 1, 0, Bytes::copy_of(std::string(8, '\0')), 0};
+    store_.reply_with = wire::NoSuchSegment{};
+    EXPECT_TRUE(ask(set_up).ok());
+    store_.break_connections();
+    world_.run_for(1s);
+    const std::uint64_t before = store_.requests;
+    EXPECT_TRUE(ask(append).error().is(ErrorCode::kUnavailable));
+    EXPECT_EQ(store_.requests, before);
+    EXPECT_TRUE(ask(set_up).ok());
+    EXPECT_TRUE(ask(append).ok());
+}
+
 TEST_F(WireSegmentsTest, ASilentStoreTimesOutAndIsAskedAnew) {
     store_.silent = true;
     const Result<void> late = create("s/x/0.#epoch.0");

@@ -151,6 +151,9 @@ private:
                     if (auto special = as_told(m.request_id)) return special;
                     if (segments.erase(m.segment) == 0) return wire::NoSuchSegment{m.request_id, m.segment, {}, -1};
                     return wire::SegmentDeleted{m.request_id, m.segment};
+                } else if constexpr (std::is_same_v<Kind, wire::SetupAppend> ||
+                                     std::is_same_v<Kind, wire::ConditionalAppend>) {
+                    return as_told(m.request_id);
                 } else {
                     return std::nullopt;
                 }
