@@ -84,7 +84,13 @@ OUTSIDE = [
     # Buffers and addresses are values; everything else of Asio is a seam's business.
     (
         r"<boost/asio/(?!awaitable|any_io_executor|buffer\b|ip/address\b)",
-        ("common/runtime/", "common/rpc/grpc/socket_stream.cc", "tests/sim/"),
+        (
+            "common/runtime/",
+            "common/rpc/grpc/socket_stream.cc",
+            "tests/sim/",
+            "client/include/millrace/asio.h",
+            "client/examples/",
+        ),
     ),
     (
         r"<(sys/(?!types)|netinet/|arpa/|netdb|fcntl|unistd|poll|liburing|thread\b|pthread)",
