@@ -11,6 +11,8 @@ namespace {
 constexpr std::string_view kMarkerInfix = "#bookmark.";
 // A name among the distances, like a lease.
 constexpr const char* kGroupMark = "#marked";
+// The group's readers have a partner, without which nobody may recover their stays.
+constexpr const char* kStateMark = "#state";
 constexpr std::size_t kRecoveredAtOnceMax = 100;
 constexpr Millis kBookmarkRetryPause{200};
 
@@ -80,6 +82,7 @@ bool is_marked(const State& state) { return state.distances.contains(kGroupMark)
 
 void keep_mark(const State& before, Updates& updates) {
     if (is_marked(before)) updates.emplace_back(SetDistance{kGroupMark, kDistanceMin});
+    if (before.distances.contains(kStateMark)) updates.emplace_back(SetDistance{kStateMark, kDistanceMin});
 }
 
 Task<Result<void>> recover_ended_stays(ClientCore& client, Replica& replica, bool unmarks) {
@@ -96,6 +99,11 @@ Task<Result<void>> recover_ended_stays(ClientCore& client, Replica& replica, boo
                     "group's position. Stop that reader, or if it is dead, run `millrace group remove-reader " + group +
                     " " + reader + "`"};
         }
+        if (!all.empty() && replica.state().distances.contains(kStateMark)) {
+            co_return Error{ErrorCode::kFailedPrecondition, "a worker of group " + replica.group().to_string() +
+                                                                " has died, and only another worker " +
+                                                                "can complete its last commit. Run one, and close it"};
+        }
         Updates updates;
         if (!all.empty()) {
             all.resize(std::min(all.size(), kRecoveredAtOnceMax));
@@ -111,6 +119,7 @@ Task<Result<void>> recover_ended_stays(ClientCore& client, Replica& replica, boo
             // No reader may come that would delete the bookmarks.
             MR_CO_TRY_VOID(co_await ask_for_offsets(client, replica, "", {}));
             updates.emplace_back(RemoveReader{kGroupMark});
+            updates.emplace_back(RemoveReader{kStateMark});
         } else {
             co_return ok();
         }
@@ -119,7 +128,25 @@ Task<Result<void>> recover_ended_stays(ClientCore& client, Replica& replica, boo
     }
 }
 
+Result<void> Bookmarking::check_join() const {
+    const State& state = replica_.state();
+    const std::string group = replica_.group().to_string();
+    const bool has_state = state.distances.contains(kStateMark);
+    if (has_state && !partner_) {
+        return Error{
+            ErrorCode::kFailedPrecondition,
+            "reader group " + group + " is marked for workers with state, whose states would lack the events " +
+                "that this reader takes. Use another group, or end that with `millrace group unmark " + group + "`"};
+    }
+    if (!has_state && partner_ && !state.assigned.empty()) {
+        return Error{ErrorCode::kFailedPrecondition,
+                     "reader group " + group + " has readers without state. Stop them, or use another group"};
+    }
+    return ok();
+}
+
 void Bookmarking::add_join(Updates& updates) {
+    if (partner_) updates.emplace_back(SetDistance{kStateMark, kDistanceMin});
     updates.emplace_back(SetDistance{kGroupMark, kDistanceMin});
     updates.emplace_back(SetDistance{marker_prefix(lease_) + std::to_string(replica_.revision()), kDistanceMin});
 }
@@ -144,6 +171,22 @@ bool Bookmarking::follow_state() {
     return true;
 }
 
+Task<Result<void>> Bookmarking::commit(TransactionCores transactions, std::vector<Position> positions,
+                                       std::function<void()> finish) {
+    // The stay may end during any of these steps.
+    const std::shared_ptr<BookmarkCore> bookmark = bookmark_;
+    if (partner_) {
+        unapplied_ = number_;
+        MR_CO_TRY_VOID(co_await partner_->stage(membership_in(replica_.state(), number_.value(), lease_.reader)));
+    }
+    MR_CO_TRY_VOID(co_await bookmark->commit(std::move(transactions), std::move(positions)));
+    if (MR_MUTANT("state.finish_before_apply")) finish();
+    if (partner_) MR_CO_TRY_VOID(co_await partner_->apply());
+    unapplied_.reset();
+    finish();
+    co_return ok();
+}
+
 void Bookmarking::end_stay() {
     ended_number_ = number_;
     bookmark_.reset();
@@ -160,12 +203,22 @@ void Bookmarking::add_recovery(Updates& updates) {
 }
 
 void Bookmarking::add_departure(Updates& updates) const {
-    if (number_ && (!bookmark_ || bookmark_->is_settled()))
+    if (number_ && number_ != unapplied_ && (!bookmark_ || bookmark_->is_settled()))
         updates.emplace_back(RemoveReader{marker_prefix(lease_) + std::to_string(*number_)});
 }
 
 Task<Result<std::vector<Position>>> Bookmarking::ask_for(std::vector<std::int64_t> ended) {
-    return ask_for_offsets(client_, replica_, lease_.reader, std::move(ended));
+    CommitPartner::Stays known = stays();
+    MR_CO_TRY(known.committed, co_await ask_for_offsets(client_, replica_, lease_.reader, ended));
+    known.ended = std::move(ended);
+    if (partner_) MR_CO_TRY_VOID(co_await partner_->recover(known));
+    co_return known.committed;
+}
+
+CommitPartner::Stays Bookmarking::stays() const {
+    CommitPartner::Stays known{membership_in(replica_.state(), replica_.revision(), lease_.reader)};
+    for (const Marker& one : markers_of(replica_.state())) known.marked.push_back(one.number);
+    return known;
 }
 
 Task<Result<void>> Bookmarking::recover() {
@@ -185,8 +238,10 @@ Task<Result<void>> Bookmarking::recover() {
 Task<Result<void>> Bookmarking::open() {
     if (bookmark_ || !number_ || number_ == ended_number_) co_return ok();
     const std::int64_t number = *number_;
-    MR_CO_TRY(auto bookmark, co_await BookmarkCore::open(client_, {replica_.group().scope, replica_.group().group},
-                                                         membership_in(replica_.state(), number, lease_.reader)));
+    Membership stay = membership_in(replica_.state(), number, lease_.reader);
+    if (partner_) MR_CO_TRY_VOID(co_await partner_->recover(stays()));
+    MR_CO_TRY(auto bookmark,
+              co_await BookmarkCore::open(client_, {replica_.group().scope, replica_.group().group}, std::move(stay)));
     if (number_ == number && ended_number_ != number) bookmark_ = std::move(bookmark);
     co_return ok();
 }

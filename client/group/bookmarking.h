@@ -8,6 +8,7 @@
 #pragma once
 
 #include "client/bookmark/bookmark_calls.h"
+#include "client/group/commit_partner.h"
 #include "client/group/leases.h"
 #include "client/group/replica.h"
 
@@ -22,10 +23,17 @@ Task<Result<void>> recover_ended_stays(ClientCore& client, Replica& replica, boo
 
 class Bookmarking {
 public:
-    // `changed` runs after each background call.
-    Bookmarking(ClientCore& client, Replica& replica, const Lease& lease, std::function<void()> changed)
-        : client_{client}, replica_{replica}, lease_{lease}, changed_{std::move(changed)} {}
+    // `partner` may be null. `changed` runs after each background call.
+    Bookmarking(ClientCore& client, Replica& replica, const Lease& lease, std::shared_ptr<CommitPartner> partner,
+                std::function<void()> changed)
+        : client_{client},
+          replica_{replica},
+          lease_{lease},
+          partner_{std::move(partner)},
+          changed_{std::move(changed)} {}
 
+    // kFailedPrecondition: only some of the group's readers would have a partner.
+    Result<void> check_join() const;
     // Adds the marker and the mark to the record that joins the group.
     void add_join(Updates& updates);
     // Looks at the state, and starts the calls that it needs. Returns false if the reader must leave, because its stay
@@ -39,6 +47,9 @@ public:
 
     // Null until the bookmark of this stay is open.
     const std::shared_ptr<BookmarkCore>& bookmark() const { return bookmark_; }
+    // Commits with that bookmark and with the partner. `finish` runs once the events may count as finished.
+    Task<Result<void>> commit(TransactionCores transactions, std::vector<Position> positions,
+                              std::function<void()> finish);
     void end_stay();
     // The reader's bookmarks cannot work, for a reason that will not pass.
     const std::optional<Error>& failure() const { return failure_; }
@@ -53,6 +64,7 @@ private:
         std::vector<Position> positions{};
     };
 
+    CommitPartner::Stays stays() const;
     Task<Result<std::vector<Position>>> ask_for(std::vector<std::int64_t> ended);
     Task<Result<void>> recover();
     Task<Result<void>> open();
@@ -61,10 +73,12 @@ private:
     ClientCore& client_;
     Replica& replica_;
     const Lease& lease_;
+    const std::shared_ptr<CommitPartner> partner_;
     const std::function<void()> changed_;
     std::optional<std::int64_t> number_;  // of this stay
     std::optional<std::int64_t> ended_number_;
     std::shared_ptr<BookmarkCore> bookmark_;
+    std::optional<std::int64_t> unapplied_;  // the stay whose last commit the partner may not have completed
     bool has_ended_markers_ = false;
     std::optional<Recovery> recovery_;
     bool must_tidy_ = false;

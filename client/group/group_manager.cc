@@ -6,6 +6,7 @@
 #include "client/bridge/home_object.h"
 #include "client/group/group_admin.h"
 #include "client/group/group_reader.h"
+#include "client/keyed/state_worker.h"
 
 namespace millrace::client {
 
@@ -53,6 +54,9 @@ public:
     }
     Result<Reader> join_with_bookmark(const GroupName& name, GroupReaderOptions options) override {
         return block_on<Reader>(client_.home, joining(name, std::move(options), true));
+    }
+    Result<std::unique_ptr<StateWorker>> join_with_state(const GroupName& name, StateOptions options) override {
+        return keyed::make_state_worker(client_, name, std::move(options));
     }
     void join_async(const GroupName& name, GroupReaderOptions options, Completion<Reader> done) override {
         start_at_home<Reader>(client_, joining(name, std::move(options), false), std::move(done));

@@ -89,12 +89,7 @@ public:
     void interrupt() override {
         if (!ForkWatch::is_child()) member_->inbox().interrupt();
     }
-    ReaderStats stats() const override {
-        if (ForkWatch::is_child()) return {};
-        ReaderStats stats = member_->inbox().stats();
-        stats.retries = member_->retries();
-        return stats;
-    }
+    ReaderStats stats() const override { return ForkWatch::is_child() ? ReaderStats{} : member_->stats(); }
     Result<std::int64_t> lag() override {
         return block_on<std::int64_t>(client_.home, [this] { return bytes_after(member_->inbox().returned()); });
     }

@@ -23,14 +23,14 @@ Result<void> check_duration(const std::string& what, Millis value, Millis least)
 }  // namespace
 
 Task<Result<std::shared_ptr<Member>>> Member::join(ClientCore& client, GroupName group, GroupReaderOptions options,
-                                                   bool with_bookmark) {
+                                                   bool with_bookmark, std::shared_ptr<CommitPartner> partner) {
     if (options.name.empty()) options.name = random_name(client.runtime.random, "reader");
     MR_CO_TRY_VOID(check_group_name(group));
     MR_CO_TRY_VOID(check_user_name("reader", options.name));
     MR_CO_TRY_VOID(check_duration("takeover timeout", options.takeover_timeout, kTakeoverMin));
     MR_CO_TRY_VOID(check_duration("store interval", options.store_interval, Millis{10}));
     MR_CO_TRY_VOID(check_reader_memory("GroupReaderOptions::memory_bytes", options.memory_bytes));
-    auto member = std::make_shared<Member>(client, std::move(group), options, with_bookmark);
+    auto member = std::make_shared<Member>(client, std::move(group), options, with_bookmark, std::move(partner));
     member->gate_.spawn(client.runtime.executor, [self = member.get()] { return self->run(); });
     while (!member->heartbeat_at_ && !member->ended_) co_await member->changed_.wait();
     // The caller should hear at once if the server refuses the bookmark. Other failures may pass.
@@ -44,7 +44,8 @@ Task<Result<std::shared_ptr<Member>>> Member::join(ClientCore& client, GroupName
     co_return reason;
 }
 
-Member::Member(ClientCore& client, GroupName group, const GroupReaderOptions& options, bool with_bookmark)
+Member::Member(ClientCore& client, GroupName group, const GroupReaderOptions& options, bool with_bookmark,
+               std::shared_ptr<CommitPartner> partner)
     : client_{client},
       lease_{options.name, options.takeover_timeout, client.runtime.random.next()},
       store_interval_{options.store_interval},
@@ -56,7 +57,7 @@ Member::Member(ClientCore& client, GroupName group, const GroupReaderOptions& op
       feed_{client, replica_.state(), inbox_, options.memory_bytes},
       duties_{client, replica_},
       windows_{client} {
-    if (with_bookmark) bookmarking_.emplace(client, replica_, lease_, [this] { wake(); });
+    if (with_bookmark) bookmarking_.emplace(client, replica_, lease_, std::move(partner), [this] { wake(); });
 }
 
 // A busy loop needs no wake-up: it plans again before it waits.
@@ -141,6 +142,7 @@ Result<Updates> Member::plan_outside() {
     const State& state = replica_.state();
     if (std::exchange(inside_, false) && !farewell_sent_) report_loss();
     if (leaving_) return Error{ErrorCode::kClosed, "the reader has left its group"};
+    if (bookmarking_) MR_TRY_VOID(bookmarking_->check_join());
     if (!bookmarking_ && is_marked(state)) {
         const std::string group = replica_.group().to_string();
         return Error{
@@ -268,10 +270,11 @@ Task<Result<void>> Member::commit_with(TransactionCores transactions) {
         if (is_refused()) co_return Error{ErrorCode::kFenced, what + "its group was reset, or took it for dead"};
         co_return Error{ErrorCode::kUnavailable, what + "its bookmark is not open yet"};
     }
-    const Result<void> committed = co_await bookmark->commit(std::move(transactions), inbox_.returned());
-    if (committed || MR_MUTANT("bookmarks.settle_after_failure")) {
+    const Result<void> committed =
+        co_await bookmarking_->commit(std::move(transactions), inbox_.returned(), [this] { inbox_.settle(); });
+    if (!committed && MR_MUTANT("bookmarks.settle_after_failure")) {
         inbox_.settle();
-    } else if (bookmarking_->bookmark() == bookmark) {
+    } else if (!committed && bookmarking_->bookmark() == bookmark) {
         inside_ = false;
         report_loss();
         wake();

@@ -3,7 +3,7 @@
 // The executor's side of a group reader. One loop follows the group's log, compares the state with the application's
 // progress, and appends the difference. It derives every record from the current state, so a lost race and a lost reply
 // need no special handling.
-// Thread rule: executor-confined, except inbox(), retries() and name(). Lifetime: leave() or stop() must have completed
+// Thread rule: executor-confined, except inbox(), stats() and name(). Lifetime: leave() or stop() must have completed
 // before destruction.
 #pragma once
 
@@ -18,12 +18,18 @@ namespace millrace::client::group {
 class Member {
 public:
     static Task<Result<std::shared_ptr<Member>>> join(ClientCore& client, GroupName group, GroupReaderOptions options,
-                                                      bool with_bookmark = false);
+                                                      bool with_bookmark = false,
+                                                      std::shared_ptr<CommitPartner> partner = nullptr);
 
-    Member(ClientCore& client, GroupName group, const GroupReaderOptions& options, bool with_bookmark);
+    Member(ClientCore& client, GroupName group, const GroupReaderOptions& options, bool with_bookmark,
+           std::shared_ptr<CommitPartner> partner);
 
     Inbox& inbox() { return inbox_; }
-    std::uint64_t retries() const { return feed_.retries(); }
+    ReaderStats stats() {
+        ReaderStats all = inbox_.stats();
+        all.retries = feed_.retries();
+        return all;
+    }
     const std::string& name() const { return lease_.reader; }
 
     // commit() and leave() store the position of the finished events, and wait up to the client's connect timeout.

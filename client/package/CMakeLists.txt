@@ -47,6 +47,7 @@ set(bundled libabsl-dev libboost1.*[0-9]-dev libc-ares-dev libfmt-dev libgrpc-de
 # Inside of this tree the public headers include common/..., a name too common for other people's include paths: they are
 # installed as one family below millrace/.
 set(public_headers
+  client/include/millrace/asio.h
   client/include/millrace/batch.h
   client/include/millrace/bookmark.h
   client/include/millrace/byte_stream.h
@@ -55,6 +56,7 @@ set(public_headers
   client/include/millrace/event_reader.h
   client/include/millrace/event_record.h
   client/include/millrace/event_writer.h
+  client/include/millrace/keyed_state.h
   client/include/millrace/profile.h
   client/include/millrace/queue.h
   client/include/millrace/reader_group.h

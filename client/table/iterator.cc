@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "client/keyed/slot_format.h"
 #include "common/runtime/at_once.h"
 
 namespace millrace::client::table {
@@ -31,8 +32,11 @@ public:
     }
 
     Result<std::optional<TableEntry>> next() override {
-        if (!drained_.empty()) MR_TRY_VOID(block_on<void>(core_->home(), [this] { return refill(); }));
-        return pop();
+        for (;;) {
+            if (!drained_.empty()) MR_TRY_VOID(block_on<void>(core_->home(), [this] { return refill(); }));
+            // Workers with state keep their uncommitted changes in such rows.
+            if (auto entry = pop(); !entry || !keyed::parse_slot_key(entry->key.primary)) return entry;
+        }
     }
 
     Task<Result<void>> refill() {

@@ -19,6 +19,7 @@
 #include "common/base/result.h"
 #include "common/model/key_range.h"
 #include "millrace/event_reader.h"
+#include "millrace/keyed_state.h"
 
 namespace millrace {
 
@@ -255,6 +256,13 @@ public:
     virtual Result<std::unique_ptr<GroupReader>> join_with_bookmark(const GroupName& /*group*/,
                                                                     GroupReaderOptions /*options*/ = {}) {
         return Error{ErrorCode::kUnsupported, "this subclass of GroupManager does not implement join_with_bookmark()"};
+    }
+
+    // Adds a worker with state for each key. The group must read one stream, and all its readers must join in this way.
+    // Errors: those of join_with_bookmark(), kFailedPrecondition (the table belongs to another group, or to this one
+    // before a reset).
+    virtual Result<std::unique_ptr<StateWorker>> join_with_state(const GroupName& /*group*/, StateOptions /*options*/) {
+        return Error{ErrorCode::kUnsupported, "this subclass of GroupManager does not implement join_with_state()"};
     }
 
     // The forms that do not wait.

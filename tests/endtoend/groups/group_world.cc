@@ -21,17 +21,22 @@ ClientProcess::ClientProcess(sim::World& world, SimServers& servers, const std::
 
 namespace {
 
-std::unique_ptr<SimServers> make_group_servers(sim::World& world, history::History& history, bool on_nodes) {
-    if (on_nodes) return std::make_unique<SimNodes>(world, SimNodes::Options{.log = cluster::LogKind::kBuiltIn});
+std::unique_ptr<SimServers> make_group_servers(sim::World& world, history::History& history, bool on_nodes,
+                                               bool tables) {
+    if (on_nodes)
+        return std::make_unique<SimNodes>(
+            world, SimNodes::Options{.log = cluster::LogKind::kBuiltIn, .serves_tables = tables});
     const std::uint64_t seed = world.seed();
-    return std::make_unique<SimCluster>(world, SimCluster::Options{.one_machine = seed % 2 == 1, .seed = seed},
-                                        history);
+    return std::make_unique<SimCluster>(
+        world, SimCluster::Options{.one_machine = seed % 2 == 1, .seed = seed, .serves_tables = tables}, history);
 }
 
 }  // namespace
 
-GroupWorld::GroupWorld(std::uint64_t seed, bool on_nodes)
-    : world{seed}, servers{make_group_servers(world, history, on_nodes)}, operator_process{world, cluster, "operator"} {
+GroupWorld::GroupWorld(std::uint64_t seed, bool on_nodes, bool serves_tables)
+    : world{seed},
+      servers{make_group_servers(world, history, on_nodes, serves_tables)},
+      operator_process{world, cluster, "operator"} {
     log_line::set_level(log_line::Level::kError);
     cluster.start();
     MR_CHECK(world.run_until([this] { return cluster.serving(); }, 1min));

@@ -60,7 +60,7 @@ struct GroupApp : ClientProcess {
 
 class GroupWorld {
 public:
-    explicit GroupWorld(std::uint64_t seed = 1, bool on_nodes = false);
+    explicit GroupWorld(std::uint64_t seed = 1, bool on_nodes = false, bool serves_tables = false);
     ~GroupWorld();
 
     template <class T>

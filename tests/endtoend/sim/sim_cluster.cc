@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/endtoend/sim/sim_cluster.h"
 
+#include "common/keyvalue/testing/fake_engine.h"
 #include "controller/server/controller.h"
 #include "proto/records/transaction_calls.pb.h"
 #include "segmentstore/port/data_port.h"
@@ -145,6 +146,7 @@ Task<Result<void>> SimCluster::start_programs(std::size_t index, std::shared_ptr
     if (machine.has_store) {
         MR_CO_TRY_VOID(co_await process->runtime.disk.create_directories(kDirectory));
         segmentstore::SegmentStoreOptions options;
+        if (options_.serves_tables) options.table_engine = keyvalue::make_fake_engine();
         options.data_directory = kDirectory;
         options.ports = {segmentstore::data_port({.host = "0.0.0.0", .port = kStorePort})};
         options.containers = options_.containers;

@@ -28,6 +28,7 @@ public:
         bool disks_fail = false;
         std::string site{};  // begins the names of the machines
         std::optional<std::uint64_t> epochs_before_head{};
+        bool serves_tables = false;
     };
 
     // Records faults and process exits in `history`.

@@ -215,7 +215,7 @@ class PackageTest(ExamplesTest):
 
     @tiers.second
     def test_the_pages_code_compiles(self):
-        pieces = code_of("cpp.md") + code_of("transactions.md") + code_of("tables.md")
+        pieces = code_of("cpp.md") + code_of("transactions.md") + code_of("tables.md") + code_of("state.md")
         self.assertGreaterEqual(len(pieces), 8)
         text = "#include <millrace/client.h>\n#include <cstdio>\n#include <stdexcept>\n#include <string>\n"
         text += "using millrace::ReaderOptions;\n"

@@ -281,6 +281,12 @@ final class GroupMember implements Core.Drain {
         List<GroupUpdate> updates = new ArrayList<>();
         left = leaving;
         if (left) return updates;
+        if (state.distances.containsKey("#state")) {
+            throw new MillraceException(
+                    Code.FAILED_PRECONDITION,
+                    "reader group " + replica.group + " is marked for C++ workers with state, whose states would lack"
+                            + " the events that this reader takes. Use another group");
+        }
         if (bookmark == null && Marker.isGroupMarked(state)) {
             throw new MillraceException(
                     Code.FAILED_PRECONDITION,

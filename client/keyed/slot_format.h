@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The rows that workers keep in a table of states beside the users' keys (docs/formats/keyed-state.md). Pure.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "common/base/bytes.h"
+#include "common/base/result.h"
+#include "common/model/segment_name.h"
+
+namespace millrace::client::keyed {
+
+// No user's key may begin with this.
+inline constexpr std::string_view kReservedPrefix = "#millrace";
+inline constexpr std::string_view kBindingKey = "#millrace-group";
+inline constexpr std::string_view kSlotPrefix = "#millrace/";
+inline constexpr std::size_t kSlotKeyBytes = 32;
+
+// A slot is a row that holds one batch of changes between their staging and their application.
+struct SlotName {
+    std::uint64_t generation_tag = 0;  // stands for the group's id and generation
+    std::int64_t stay = 0;             // Membership::number
+    std::uint16_t partition = 0;
+    std::uint32_t index = 0;
+    bool operator==(const SlotName&) const = default;
+};
+std::string slot_key(const SlotName& name, std::size_t key_bytes);
+// Returns nothing for the key of any other row.
+std::optional<SlotName> parse_slot_key(std::string_view key);
+
+// Where the last event of a commit ends.
+struct EventEnd {
+    SegmentId segment;
+    std::int64_t offset = 0;
+    bool operator==(const EventEnd&) const = default;
+};
+
+struct StagedBatch {
+    struct Row {
+        Bytes key;  // padded
+        Bytes value;
+        bool operator==(const Row&) const = default;
+    };
+    EventEnd last_event;
+    bool removes = false;
+    std::vector<Row> rows{};
+    bool operator==(const StagedBatch&) const = default;
+};
+// What a row adds to a slot's value, beside its key and its value.
+inline constexpr std::size_t kStagedRowBytes = 6;
+Bytes encode_staged(const StagedBatch& batch);
+// Errors: kCorrupt, kUnsupported (a newer version).
+Result<StagedBatch> decode_staged(const Bytes& bytes);
+
+}  // namespace millrace::client::keyed

@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The table with the committed states of a group. A commit stages its changes in slots, moves the bookmark, and then
+// applies each slot with one conditional batch (docs/internals/decisions/keyed-state.md).
+// Thread rule: executor-confined. Lifetime: the client core outlives it.
+#pragma once
+
+#include <map>
+#include <memory>
+
+#include "client/group/commit_partner.h"
+#include "client/keyed/slot_format.h"
+#include "client/table/table_core.h"
+#include "millrace/reader_group.h"
+
+namespace millrace::client::keyed {
+
+// A key, and the memory of its state.
+struct KeyState {
+    const std::string* key = nullptr;
+    std::optional<std::string>* state = nullptr;
+};
+
+class StateTable final : public group::CommitPartner {
+public:
+    // Creates the table if it does not exist.
+    static Task<Result<std::shared_ptr<StateTable>>> open(ClientCore& client, GroupName group, TableName name,
+                                                          int key_bytes);
+    StateTable(ClientCore& client, GroupName group, table::Layout layout)
+        : client_{client}, group_{std::move(group)}, table_{client, window_, std::move(layout), {}} {}
+
+    // Any thread. kInvalidArgument: the key can have no row of its own.
+    Result<void> check_key(const std::string& key) const;
+    // Reads the states of these keys.
+    Task<Result<void>> load(std::vector<KeyState> keys);
+    // Copies the changes for the next commit.
+    Result<void> prepare(const std::vector<KeyState>& changes, EventEnd last_event);
+
+    Task<Result<void>> stage(Membership stay) override;
+    Task<Result<void>> apply() override;
+    Task<Result<void>> recover(Stays stays) override;
+
+private:
+    struct Slot {
+        SegmentId partition;
+        Bytes key;
+        std::optional<std::int64_t> version{};  // empty while the row does not exist
+    };
+    struct Job {
+        std::size_t partition = 0;  // its index
+        StagedBatch batch;
+        std::size_t bytes = 0;
+        Slot* slot = nullptr;
+    };
+
+    Task<Result<void>> load_from(SegmentId partition, std::span<const wire::TableKey> keys,
+                                 std::span<const KeyState> states);
+    // These change a slot together with `rows`, on the condition of its version.
+    Task<Result<void>> put(Slot& slot, Bytes value, std::vector<StagedBatch::Row> rows = {});
+    Task<Result<void>> remove(Slot& slot, std::vector<StagedBatch::Row> rows = {});
+    Task<Result<void>> apply(Slot& slot, StagedBatch batch);
+    Task<Result<std::vector<Slot>>> list_slots();
+    Task<Result<void>> check_binding(Membership state);
+    Task<Result<void>> recover_slot(Slot& slot, const Stays& stays);
+
+    ClientCore& client_;
+    const GroupName group_;
+    table::SendWindow window_;
+    table::TableCore table_;
+    std::vector<Job> jobs_;                                        // of the next commit
+    SlotName stay_;                                                // to which `slots_` belong
+    std::map<std::pair<std::size_t, std::uint32_t>, Slot> slots_;  // by partition and index
+};
+
+}  // namespace millrace::client::keyed

@@ -1,0 +1,126 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/keyed/state_worker.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "client/keyed/worker_core.h"
+
+namespace millrace::client::keyed {
+
+namespace {
+
+class StateWorkerFace final : public StateWorker, public KeptAfterFork<StateWorkerFace> {
+public:
+    StateWorkerFace(ClientCore& client, std::shared_ptr<WorkerCore> core) : client_{client}, core_{std::move(core)} {}
+
+    ~StateWorkerFace() override {
+        inbox().when_ready({}, false);
+        if (has_left_) return;
+        if (!client_.home.is_here()) {
+            (void)leave();
+            return;
+        }
+        client_.gate.spawn(client_.runtime.executor, [core = core_]() -> Task<void> { (void)co_await core->leave(); });
+    }
+
+    Result<Outcome> process(std::chrono::milliseconds timeout) override {
+        MR_TRY_VOID(check_usable());
+        // This error stays if the handler throws, because it may have changed a state by half.
+        failure_.emplace(ErrorCode::kFailedPrecondition, "the worker's handler has thrown an exception");
+        Result<Outcome> outcome = work(timeout);
+        failure_.reset();
+        is_idle_ = outcome && *outcome == Outcome::kTimedOut;
+        if (outcome || is_truncation_) return outcome;
+        failure_ = outcome.error();
+        // The other workers should not have to wait for this program's end.
+        (void)leave();
+        return outcome;
+    }
+
+    Result<void> close() override {
+        if (has_left_ && !failure_) return ok();
+        MR_TRY_VOID(check_usable());
+        Result<void> done = handle_gathered();
+        if (done) done = block_on<void>(client_.home, [this] { return core_->commit(); });
+        const Result<void> left = leave();
+        if (done) done = left;
+        if (!done) failure_ = done.error();
+        return done;
+    }
+
+    void when_ready(Ready ready) override {
+        if (ForkWatch::is_child()) return fire(ready);
+        inbox().when_ready(posted(client_.home, std::move(ready)), !is_idle_);
+    }
+    void interrupt() override {
+        if (!ForkWatch::is_child()) inbox().interrupt();
+    }
+    ReaderStats stats() const override { return ForkWatch::is_child() ? ReaderStats{} : core_->member().stats(); }
+
+private:
+    group::Inbox& inbox() { return core_->member().inbox(); }
+
+    Result<void> check_usable() const {
+        MR_TRY_VOID(check_not_forked());
+        if (failure_) return *failure_;
+        if (has_left_) return Error{ErrorCode::kClosed, "the worker is closed"};
+        if (client_.home.is_here())
+            return Error{ErrorCode::kFailedPrecondition, "a worker may wait, so a callback must not use it"};
+        return ok();
+    }
+
+    Result<void> leave() {
+        has_left_ = true;
+        return block_on<void>(client_.home, [this] { return core_->leave(); });
+    }
+
+    Result<Outcome> work(std::chrono::milliseconds timeout) {
+        const Clock& clock = client_.runtime.clock;
+        const group::Millis end = clock.uptime() + std::clamp<group::Millis>(timeout, {}, std::chrono::years{1});
+        for (;;) {
+            const group::Millis now = clock.uptime();
+            const Result<Outcome> found = core_->gather(now);
+            is_truncation_ = !found && found.error().is(ErrorCode::kTruncated);
+            if (found && *found == Outcome::kWorked) break;
+            if (!found || *found == Outcome::kEndOfStream || now >= end || !inbox().wait(end - now)) return found;
+        }
+        Result<void> done = load();
+        if (done) MR_TRY_VOID(handle());
+        if (done && core_->is_commit_due()) done = block_on<void>(client_.home, [this] { return core_->commit(); });
+        if (!done && !is_worth_retry(done.error())) return done.error();
+        return Outcome::kWorked;
+    }
+
+    Result<void> load() {
+        if (!core_->lacks_rows()) return ok();
+        return block_on<void>(client_.home, [this] { return core_->load(); });
+    }
+    Result<void> handle() {
+        const Result<void> handled = core_->handle();
+        if (handled) return ok();
+        return block_on<void>(client_.home, [&] { return core_->confirm(handled.error()); });
+    }
+    Result<void> handle_gathered() {
+        MR_TRY_VOID(load());
+        return handle();
+    }
+
+    ClientCore& client_;
+    const std::shared_ptr<WorkerCore> core_;
+    std::optional<Error> failure_;
+    bool is_truncation_ = false;  // the last error
+    bool is_idle_ = false;
+    bool has_left_ = false;
+};
+
+}  // namespace
+
+Result<std::unique_ptr<StateWorker>> make_state_worker(ClientCore& client, const GroupName& group,
+                                                       StateOptions options) {
+    const auto join = [&] { return WorkerCore::join(client, group, std::move(options)); };
+    MR_TRY(auto core, block_on<std::shared_ptr<WorkerCore>>(client.home, join));
+    return std::unique_ptr<StateWorker>{std::make_unique<StateWorkerFace>(client, std::move(core))};
+}
+
+}  // namespace millrace::client::keyed

@@ -1,0 +1,309 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Goal: each key's state and output are those of one plain pass over the input, while streams scale, servers crash,
+// replies get lost, and workers freeze or die at each step of a commit.
+// Method: a state that depends on the order of events and is sometimes removed, and a random workload for many seeds.
+// Workers with one broken rule test the workload itself.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "client/keyed/worker_core.h"
+#include "client/table/calls.h"
+#include "tests/endtoend/groups/bookmark_world.h"
+#include "tests/sim/scoped_mutant.h"
+#include "tests/sim/seeded_test.h"
+
+namespace millrace::testing {
+namespace {
+
+using namespace std::chrono_literals;
+using client::keyed::WorkerCore;
+using ::testing::HasSubstr;
+
+const TableName kStates{"s", "states"};
+const StreamName kResults{"s", "results"};
+
+// Returns the output for the key's event of this number.
+std::string advance_state(std::optional<std::string>& state, const std::string& key, int number) {
+    const std::string output = key + " " + std::to_string(number) + " " + state.value_or("none");
+    const unsigned long before = state ? std::stoul(*state) : 0;
+    // Large states make a small cache evict them.
+    state = std::to_string((before * 31 + static_cast<unsigned long>(number)) % 1'000'003) +
+            std::string(key.size() > 2 ? 20'000 : 0, ' ');
+    if ((number + key.back()) % 11 == 0) state.reset();
+    return output.substr(0, output.find_last_not_of(' ') + 1);
+}
+
+StateOptions counting_options() {
+    return {.table = kStates,
+            .outputs = {kResults},
+            .key =
+                [](const Event& event) {
+                    const std::string_view text = as_text(event.payload);
+                    return std::string{text.substr(0, text.find(' '))};
+                },
+            .handle =
+                [](const Event& event, KeyContext& key) {
+                    const int number = std::stoi(std::string{as_text(event.payload).substr(key.name.size())});
+                    return key.write(0, key.name, advance_state(key.state, key.name, number));
+                }};
+}
+
+class StateWorld : public GroupWorld {
+public:
+    explicit StateWorld(std::uint64_t seed = 1, bool on_nodes = false) : GroupWorld{seed, on_nodes, true} {
+        add_stream(kFirst, {.min_segments = 2});
+        must(streams.create_stream(kResults, {}));
+        must(groups.create(kGroup, {.streams = {{kFirst}}}));
+    }
+    ~StateWorld() {
+        world.heal();
+        for (GroupApp& app : apps) leave(app);
+    }
+
+    GroupApp& start_worker(StateOptions options = counting_options()) {
+        GroupApp& app = apps.emplace_back(world, cluster, "worker" + std::to_string(apps.size()));
+        app.session = &sessions.emplace_back();
+        world.spawn_on(app.node, [this, &app, options]() -> Task<void> {
+            auto worker = co_await WorkerCore::join(app.core, kGroup, options);
+            const Result<void> done = worker ? co_await work(app, **worker) : Result<void>{worker.error()};
+            if (!done) app.error = done.error();
+            if (worker && !app.killed) (void)co_await (*worker)->leave();
+            if (worker) co_await (*worker)->member().stop();
+            co_await app.core.close();
+            app.gone = true;
+        });
+        return app;
+    }
+
+    std::string error_of(const GroupApp& app) {
+        world.run_until([&] { return app.gone; }, 1min);
+        return app.error ? app.error->detail() : "";
+    }
+
+    // Lets one more worker finish the input. Returns an empty string if the table and the output are exact.
+    std::string finish_and_check() {
+        must(streams.seal(kFirst));
+        GroupApp& last = start_worker();
+        if (!world.run_until([&] { return last.at_end || last.gone; }, 5min) || last.error)
+            return "the last worker did not reach the end " + (last.error ? last.error->to_string() : "");
+        leave(last);
+        must(streams.seal(kResults));
+        std::map<std::string, std::optional<std::string>> states;
+        std::map<std::string, std::vector<std::string>> expected;
+        for (const auto& [key, number] : written) expected[key].push_back(advance_state(states[key], key, number));
+        std::map<std::string, std::vector<std::string>> found;
+        for (const std::string& output : must(payloads_of(operator_process.core, kResults)))
+            found[output.substr(0, output.find(' '))].push_back(output);
+        for (const auto& [key, state] : states) {
+            if (found[key] != expected[key]) return "the output of key " + key + " is wrong";
+            const auto row = must(table().get(table().layout().batch(TableKey{key}).value()));
+            if (state != (row ? std::optional{row->value} : std::nullopt)) return "the row of key " + key + " is wrong";
+        }
+        return "";
+    }
+
+    client::table::TableCore& table() {
+        client::ClientCore& core = operator_process.core;
+        if (!table_)
+            table_.emplace(core, window_, must(client::table::fetch_layout(core.controller, kStates)), TableOptions{});
+        return *table_;
+    }
+
+    std::map<const GroupApp*, MonotonicTime> committing_since;
+    std::chrono::nanoseconds commit_took = 1ms;  // the last one without a fault
+
+private:
+    Task<Result<void>> work(GroupApp& app, WorkerCore& worker) {
+        Clock& clock = app.core.runtime.clock;
+        while (!app.killed) {
+            const bool leaves = app.wants_to_leave;
+            MR_CO_TRY(const StateWorker::Outcome outcome, worker.gather(clock.uptime()));
+            app.at_end = outcome == StateWorker::Outcome::kEndOfStream;
+            Result<void> done = ok();
+            if (worker.lacks_rows()) done = co_await worker.load();
+            if (const Result<void> handled = done ? worker.handle() : ok(); !handled)
+                MR_CO_TRY_VOID(co_await worker.confirm(handled.error()));
+            if (done && (worker.is_commit_due() || leaves)) {
+                const MonotonicTime began = committing_since[&app] = clock.now();
+                done = co_await worker.commit();
+                committing_since.erase(&app);
+                if (done && clock.now() > began && clock.now() - began < 200ms) commit_took = clock.now() - began;
+            }
+            if (leaves || (!done && !client::is_worth_retry(done.error()))) co_return done;
+            co_await sleep_for(clock, outcome == StateWorker::Outcome::kWorked ? 1ms : 50ms);
+        }
+        co_return ok();
+    }
+
+    client::table::SendWindow window_;
+    std::optional<client::table::TableCore> table_;
+};
+
+class StateChaos : StateWorld {
+public:
+    using StateWorld::StateWorld;
+
+    std::string find_violation() {
+        using sim::Fault;
+        world.enable_rare();
+        auto plan = sim::FaultPlan::only({Fault::kKill, Fault::kPowerCut, Fault::kPause, Fault::kCut});
+        plan.pause_max = 12s;
+        sim::FaultInjector faults{world, plan, cluster.targets()};
+        if (draw(0, 1) > 0) faults.start();
+        if (draw(0, 1) > 0) {
+            cluster.rpc_faults() = {
+                .lose_reply_one_in = 30, .late_request_one_in = 40, .late_reply_one_in = 40, .run_twice_one_in = 20};
+        }
+        cluster.set_own_faults(draw(0, 1) > 0);
+        keep_doing(700, [this] { return write(kFirst, 14); });
+        keep_doing(6000,
+                   [this] { return scale(draw(0, 3) == 0 ? kResults : kFirst, draw(0, 100), draw(1, 2), draw(1, 3)); });
+        for (int step = 0; step < 20; ++step) {
+            disturb_a_worker();
+            world.run_for(draw(1, 2500) * 1ms);
+        }
+        is_calm_ = true;
+        faults.heal();
+        cluster.set_own_faults(false);
+        cluster.rpc_faults().heal();
+        MR_CHECK(world.run_until([this] { return doing_ == 0 && cluster.serving(); }, 10min));
+        // The frozen workers wake up.
+        world.run_for(15s);
+        must(write(kFirst, 1));
+        return finish_and_check();
+    }
+
+private:
+    int draw(std::int64_t low, std::int64_t high) { return static_cast<int>(world.random().between(low, high + 1)); }
+
+    void keep_doing(int pause_ms_max, std::function<Task<Result<void>>()> step) {
+        ++doing_;
+        world.spawn([this, pause_ms_max, step = std::move(step)]() -> Task<void> {
+            for (; !is_calm_; co_await sleep_for(world.clock(), draw(1, pause_ms_max) * 1ms)) (void)co_await step();
+            --doing_;
+        });
+    }
+
+    void disturb_a_worker() {
+        std::vector<GroupApp*> living;
+        for (GroupApp& app : apps) {
+            if (!app.killed && !app.wants_to_leave && !app.gone && !app.node.paused()) living.push_back(&app);
+        }
+        if (std::ssize(living) < draw(2, 3)) {
+            StateOptions options = counting_options();
+            if (draw(0, 2) == 0) options.memory_bytes = 64 * 1024;
+            options.commit_interval = draw(100, 1500) * 1ms;
+            options.takeover_timeout = draw(2, 3) * 1s;
+            return (void)start_worker(options);
+        }
+        GroupApp& app = *living[draw(0, std::ssize(living) - 1)];
+        // Each moment of a commit is equally likely.
+        world.run_until([&] { return committing_since.contains(&app); }, 2s);
+        world.run_for(commit_took * draw(0, 110) / 100);
+        const int strike = draw(0, 5);
+        if (strike < 2 && !app.gone) return kill(app);
+        if (strike < 3) return void(app.wants_to_leave = true);
+        app.node.pause();
+        world.after(draw(1, 12) * 1s, [&node = app.node] { node.resume(); });
+    }
+
+    int doing_ = 0;
+    bool is_calm_ = false;
+};
+
+class StateSim : public sim::SeededTest {};
+
+TEST_P(StateSim, StateAndOutputAreExact) {
+    expect_error_lines("process is dead");
+    EXPECT_EQ(StateChaos(seed(), seed() % 4 == 0).find_violation(), "");
+}
+
+INSTANTIATE_TEST_SUITE_P(Seeds, StateSim, sim::seeds(4), sim::seed_name);
+
+TEST(StateSimMutants, EachBrokenRuleIsCaught) {
+    for (const char* mistake : {"state.recover_nothing", "state.recover_uncommitted", "state.apply_without_version",
+                                "state.finish_before_apply", "state.keep_moved_states"}) {
+        const sim::ScopedMutant mutant{mistake};
+        std::uint64_t seed = 1;
+        while (seed <= 200 && StateChaos{seed, false}.find_violation().empty()) ++seed;
+        EXPECT_LE(seed, 200U) << mistake;
+        RecordProperty(mistake, std::to_string(seed));
+    }
+}
+
+TEST(KeyedState, RefusesAKeyThatIsNotTheRoutingKey) {
+    StateWorld test;
+    test.must(test.write(kFirst, 14));
+    StateOptions options = counting_options();
+    options.key = [](const Event&) { return "all"; };
+    options.handle = [](const Event&, KeyContext&) { return ok(); };
+    EXPECT_THAT(test.error_of(test.start_worker(options)), HasSubstr("must be the event's routing key"));
+    options.key = [](const Event&) { return std::string(65, 'k'); };
+    EXPECT_THAT(test.error_of(test.start_worker(options)), HasSubstr("longer than the 64 bytes"));
+    EXPECT_EQ(test.finish_and_check(), "");
+}
+
+TEST(KeyedState, AFailedHandlerOrAHugeStateCommitsNothing) {
+    StateWorld test;
+    test.must(test.write(kFirst, 14));
+    StateOptions options = counting_options();
+    options.handle = [](const Event&, KeyContext& key) -> Result<void> {
+        key.state = "7";
+        MR_TRY_VOID(key.write(0, key.name, "too early"));
+        if (key.name == "a5") return Error{ErrorCode::kIo, "bad event"};
+        return ok();
+    };
+    options.commit_interval = 1h;
+    EXPECT_EQ(test.error_of(test.start_worker(options)), "bad event");
+    options.handle = [](const Event&, KeyContext& key) {
+        key.state.emplace(kMaxStateBytes + 1, 'x');
+        return ok();
+    };
+    EXPECT_THAT(test.error_of(test.start_worker(options)), HasSubstr("the most is 1,000,000"));
+    EXPECT_EQ(test.finish_and_check(), "");
+}
+
+TEST(KeyedState, AResetStopsTheWorkersUntilTheUserKeepsOrDeletesTheStates) {
+    StateWorld test;
+    test.must(test.write(kFirst, 14));
+    const GroupApp& first = test.start_worker();
+    test.world.run_for(5s);
+    test.must(test.groups.reset(kGroup, {.streams = {{kFirst, test.must(test.streams.tail(kFirst))}}}));
+    EXPECT_THAT(test.error_of(first), HasSubstr("millrace table remove s/states '#millrace-group'"));
+    EXPECT_THAT(test.error_of(test.start_worker()), HasSubstr("before its reset"));
+    test.must(test.table().remove(test.table().layout().batch(TableKey{"#millrace-group"}).value()));
+    test.must(test.write(kFirst, 14));
+    EXPECT_EQ(test.finish_and_check(), "");
+}
+
+TEST(KeyedState, AGroupHasOnlyWorkersWithStateOrNone) {
+    StateWorld test;
+    GroupApp& plain = test.start_reader();
+    test.world.run_for(1s);
+    EXPECT_THAT(test.error_of(test.start_worker()), HasSubstr("has readers without state"));
+    test.leave(plain);
+    test.start_worker();
+    test.world.run_for(1s);
+    const auto other = test.run(client::group::Member::join(test.operator_process.core, kGroup, {}, true));
+    ASSERT_FALSE(other.ok());
+    EXPECT_THAT(other.error().detail(), HasSubstr("marked for workers with state"));
+}
+
+TEST(KeyedState, DecodesTheExampleOfItsFormatAndRefusesEveryFlippedBit) {
+    using namespace client::keyed;
+    const StagedBatch batch{{SegmentId{1}, 4096}, false, {{Bytes::copy_of("k"), Bytes::copy_of("17")}}};
+    const Bytes bytes = encode_staged(batch);
+    EXPECT_EQ(to_hex(bytes.view().first(bytes.size() - 4)), "01000100000000000000001000000000000001006b020000003137");
+    EXPECT_EQ(decode_staged(bytes).value(), batch);
+    for (std::size_t bit = 0; bit < 8 * bytes.size(); ++bit) {
+        std::string flipped{as_text(bytes)};
+        flipped[bit / 8] = static_cast<char>(flipped[bit / 8] ^ (1 << bit % 8));
+        EXPECT_FALSE(decode_staged(Bytes::copy_of(flipped)).ok());
+    }
+    const SlotName name{7, 300, 2, 5};
+    EXPECT_EQ(parse_slot_key(slot_key(name, 64)), name);
+}
+
+}  // namespace
+}  // namespace millrace::testing
