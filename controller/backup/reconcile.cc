@@ -13,6 +13,7 @@
 #include "controller/backup/stream_history.h"
 #include "controller/backup/topic_recovery.h"
 #include "controller/schemas/nodes.h"
+#include "controller/store/histories.h"
 #include "controller/store/partitions.h"
 #include "controller/store/paths.h"
 #include "controller/store/records.h"
@@ -191,10 +192,14 @@ private:
         MR_TRY(const bool wanted, recover_companion(name, history, unknown));
         // Segments of epochs up to this one may be missing. Those of later ones are found or added.
         const StreamEpoch copied_epoch = history ? history->epoch() : StreamEpoch{-1};
+        // A position in a later epoch means nothing once the recovery has renumbered those. A topic keeps its ids.
+        std::optional<records::EpochRecord> last_valid;
+        if (history) last_valid = history->record().current();
         if (!wanted) {
             history.reset();
             unknown.clear();
         } else if (recover_topic(name, history, unknown, why_rebuilt)) {
+            if (last_valid) last_valid = history->record().current();
             unknown.clear();
         } else if (history && !unknown.empty()) {
             note("stream", name,
@@ -238,7 +243,7 @@ private:
             if (is_mirrored && history->record().copied_from().empty())
                 history->record().set_copied_from(kUnknownSource);
             if (history->record().has_topic()) follow_settings(history->record(), partitions_of(name, found));
-            keep_stream(name, *history, copied_epoch);
+            keep_stream(name, *history, copied_epoch, last_valid);
             judge_writers(name, *history, is_whole() && !has_new_epochs);
         } else {
             result_.nodes[store::retired_path(name).node].value = store::stored(used);
@@ -504,7 +509,18 @@ private:
         }
     }
 
-    void keep_stream(const StreamName& name, StreamHistory& history, StreamEpoch copied_epoch) {
+    void end_history(const StreamName& name, records::StreamRecord& record, const records::EpochRecord& last) {
+        store::HistoryEnd end;
+        for (const stream::Segment& one : store::to_segments(last.segments())) {
+            const auto segment = segments_.find(segment_name(name, one.id));
+            end[one.id] = segment == segments_.end() ? 0 : segment->second.length;
+        }
+        store::end_history(record, end, random_.next());
+    }
+
+    // `last_valid` is empty for a rebuilt stream, whose earlier histories are unknown.
+    void keep_stream(const StreamName& name, StreamHistory& history, StreamEpoch copied_epoch,
+                     const std::optional<records::EpochRecord>& last_valid) {
         const bool is_guessed = history.epoch() > copied_epoch;
         const records::StreamRecord& record = history.record();
         const records::ConfigRecord& config = record.config();
@@ -543,6 +559,7 @@ private:
                  "a seal or scale after the copy of the metadata is undone, in " + counted(unsealed, "segment"));
         }
         if (is_whole()) recovered.complete_ms = std::max(recovered.complete_ms, kCompleteToTheEnd);
+        if (last_valid) end_history(name, history.record(), *last_valid);
         follow_truncations(name, history);
         history.list_prelude([&](const stream::Segment& one) {
             const SegmentState& segment = segments_.at(segment_name(name, one.id));

@@ -242,6 +242,7 @@ void StreamHistory::raise_head(const std::map<SegmentId, std::int64_t>& starts, 
 void StreamHistory::write(const StreamName& name, std::uint64_t nonce, Tree& into) const {
     StreamRecord record = record_;
     record.set_nonce(nonce);
+    record.clear_lost_transactions();
     if (origin_) into[store::epoch_path(name, 0).node].value = store::stored(*origin_);
     for (const records::EpochRecord& epoch : past_) {
         into[store::epoch_path(name, static_cast<std::int32_t>(epoch.epoch())).node].value = store::stored(epoch);

@@ -130,6 +130,9 @@ Task<Result<StoredBookmark>> Bookmarks::fence(StoredBookmark bookmark, std::uint
 }
 
 Task<Result<records::BookmarkReply>> Bookmarks::commit(Request request) {
+    if (!streams_.allows(feature::kHistories)) {
+        for (records::BookmarkPosition& position : *request.mutable_positions()) position.clear_history();
+    }
     MR_CO_TRY(const BookmarkKey key, check_request(request));
     MR_CO_TRY(std::optional<StoredBookmark> bookmark, co_await store_.load(key));
     const records::BookmarkVersion version = request.version();

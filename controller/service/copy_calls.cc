@@ -10,10 +10,12 @@
 
 #include "common/model/copy.h"
 #include "common/telemetry/log.h"
+#include "controller/retention/tail.h"
 #include "controller/service/decisions.h"
 #include "controller/service/service.h"
 #include "controller/service/topic_copies.h"
 #include "controller/store/cuts.h"
+#include "controller/store/histories.h"
 #include "controller/store/paths.h"
 #include "controller/store/records.h"
 #include "proto/records/copy_calls.pb.h"
@@ -143,6 +145,7 @@ Result<bool> decide_for_copy(const StreamName& name, const store::StoredStream& 
     if (now.has_topic() && request.change() == CopyRequest::NOTE) return note_in_copy(request, now);
     if (now.has_topic()) return Error{ErrorCode::kInvalidArgument, "'" + name.to_string() + "' is a topic"};
     if (request.change() == CopyRequest::ADVANCE) return begin_given_scale(name, was, request, now_ms, now);
+    if (request.change() == CopyRequest::INHERIT) return store::inherit_histories(now, request.histories());
     if (request.change() == CopyRequest::SEAL) {
         if (sealed) return false;
         now.set_state(StreamRecord::SEALING);
@@ -153,6 +156,19 @@ Result<bool> decide_for_copy(const StreamName& name, const store::StoredStream& 
         return Error{ErrorCode::kInvalidArgument, "the change " + std::to_string(request.change()) + " is unknown"};
     MR_TRY(*now.mutable_config(), given_config(request));
     return now.config().SerializeAsString() != was.record.config().SerializeAsString();
+}
+
+// Writers can append only after the finish, so the copy has nothing but its source's events up to this tail.
+Task<Result<void>> end_followed_histories(store::StreamStore& streams, segments::Segments& segments, Clock& clock,
+                                          StreamName name, store::StoredStream was, StreamRecord& now) {
+    if (!store::follows_source(was.record) || was.record.histories().empty()) co_return ok();
+    const auto shared = std::make_shared<const store::StoredStream>(std::move(was));
+    MR_CO_TRY(const retention::Tail tail,
+              co_await retention::find_tail(streams, segments, clock, name, shared, std::nullopt));
+    store::HistoryEnd end;
+    for (int i = 0; i < tail.cut.segments_size(); ++i) end[SegmentId{tail.cut.segments(i)}] = tail.cut.offsets(i);
+    store::leave_source(now, end);
+    co_return ok();
 }
 
 records::CopySegment& add_copy_segment(const records::SegmentRecord& segment, CopySegments& to) {
@@ -233,6 +249,8 @@ Task<Result<records::Copy>> Service::describe_copy(CopyRequest request) {
 
 Task<Result<records::Copy>> Service::change_copy(CopyRequest request) {
     MR_CO_TRY(const StreamName name, copy_name(request));
+    if (request.change() == CopyRequest::INHERIT && !store_.allows(feature::kHistories))
+        co_return Error{ErrorCode::kUnavailable, "this controller has not reached feature level 6 yet"};
     const Deadline deadline = workflow_deadline();
     records::Copy reply;
     const Decide decide = [&](const Result<store::StoredStream>& stream) -> Task<Result<Decision>> {
@@ -255,8 +273,10 @@ Task<Result<records::Copy>> Service::change_copy(CopyRequest request) {
             now.mutable_copy()->Clear();
         } else if (changes) {
             MR_CO_TRY(changes, decide_for_copy(name, *stream, request, now_ms(), now));
-            if (request.change() == CopyRequest::FINISH)
+            if (request.change() == CopyRequest::FINISH) {
                 MR_CO_TRY_VOID(co_await settle_copied_ages(segments_, name, now, deadline));
+                MR_CO_TRY_VOID(co_await end_followed_histories(store_, segments_, runtime_.clock, name, *stream, now));
+            }
         }
         if (!changes) {
             MR_CO_TRY(reply, co_await copy_reply(store_, name, *stream));

@@ -6,11 +6,13 @@
 #include "controller/service/decisions.h"
 #include "controller/service/service.h"
 #include "controller/service/topic_requests.h"
+#include "controller/store/histories.h"
 #include "controller/store/records.h"
 #include "controller/store/topics.h"
 #include "controller/stream/companions.h"
 #include "proto/controller/copy_calls.h"
 #include "proto/controller/create_id.h"
+#include "proto/controller/histories.h"
 #include "proto/controller/refusal_reason.h"
 
 namespace millrace::controller::service {
@@ -252,6 +254,13 @@ Task<Result<pb::StreamConfig>> Service::get_stream_configuration(pb::StreamInfo 
     if (stream.record.has_copy()) {
         reply.GetReflection()->MutableUnknownFields(&reply)->AddLengthDelimited(proto::kCopyOfField,
                                                                                 stream.record.copied_from());
+    }
+    // The nodes of an older version would refuse a position with a history.
+    if (proto::find_added_text(request, proto::kHistoriesField) && store_.allows(feature::kHistories)) {
+        records::Histories histories = store::histories_of(stream.record);
+        histories.set_inherits(store::follows_source(stream.record));
+        reply.GetReflection()->MutableUnknownFields(&reply)->AddLengthDelimited(proto::kHistoriesField,
+                                                                                histories.SerializeAsString());
     }
     co_return reply;
 }

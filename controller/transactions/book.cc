@@ -30,6 +30,8 @@ std::optional<int> Book::open_index(Id id) const {
 Lookup Book::find(Id id) const {
     const std::uint64_t number = id.number(record_.stream());
     if (id != Id::of(record_.stream(), id.epoch(), number) || number >= record_.next_number()) return {};
+    const auto& lost = stream_.lost_transactions();
+    if ((std::ranges::upper_bound(lost, number) - lost.begin()) % 2 == 1) return {};
     if (open_index(id)) return {State::kOpen};
     for (const auto& [list, state] :
          {std::pair{&record_.committing(), State::kCommitting}, std::pair{&record_.aborting(), State::kAborting},
@@ -73,7 +75,7 @@ Result<Id> Book::create(std::chrono::milliseconds lease, std::uint64_t tag) {
         return Error{ErrorCode::kFailedPrecondition,
                      "the stream has used up its transaction ids; go on in a new stream"};
     TransactionRecord& one = *record_.add_open();
-    one.set_number(record_.next_number());
+    one.set_number(std::max(record_.next_number(), first_after_restore()));
     // During a roll, use the stream's regular key ranges. With the roll's temporary ranges, each roll would cause
     // another.
     one.set_epoch(is_rolling() ? record_.roll().home() : stream_.current().reference_epoch());
@@ -119,6 +121,7 @@ void Book::commit(Id id, const std::string& writer, std::int64_t time) {
     const std::optional<int> index = open_index(id);
     if (!index || (!MR_MUTANT("bookmarks.commit_blindly") && contest(*index))) return;
     if (is_closing() || !may_roll_for(id, record_.committing_size())) return abort(id);
+    if (record_.open(*index).number() < first_after_restore()) return abort(id);
     begin_commit(*index, writer, time);
 }
 
@@ -164,6 +167,8 @@ Result<bool> Book::bind(const std::vector<Id>& ids, const Binding& binding) {
         const std::optional<int> index = open_index(id);
         if (!index || !may_roll_for(id, record_.committing_size() + record_.open_size())) return false;
         const TransactionRecord& one = record_.open(*index);
+        // A client flushes before it binds, so a bound transaction is whole in a backup.
+        if (!one.has_binding() && one.number() < first_after_restore()) return false;
         if (!one.has_binding()) unbound.push_back(*index);
         if (one.has_binding() && one.binding().SerializeAsString() != bytes) return false;
     }
@@ -286,6 +291,10 @@ int Book::awaited_by_roll() const {
     if (!std::ranges::all_of(record_.committing(), is_served) && !MR_MUTANT("transactions.roll_holds_commits"))
         return 0;
     return static_cast<int>(std::ranges::count_if(record_.open(), is_served));
+}
+
+std::uint64_t Book::first_after_restore() const {
+    return stream_.lost_transactions().empty() ? 0 : *stream_.lost_transactions().rbegin();
 }
 
 bool Book::is_rolling() const {

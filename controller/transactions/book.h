@@ -90,6 +90,8 @@ private:
     void abort_open();
     bool may_roll_for(Id id, int others) const;
     void begin_aborts(List& list, int first, int count);
+    // An open transaction with a lower number comes from a backup, which may lack some of its events.
+    std::uint64_t first_after_restore() const;
     bool is_rolling() const;
     bool is_closing() const;
     bool next_commit_fits() const;

@@ -45,11 +45,9 @@ Task<Result<bool>> RestoreWatch::is_restored() {
 Task<void> RestoreWatch::note_start(segmentstore::SegmentStore& store, std::uint32_t containers) {
     Disk& disk = runtime_.disk;
     if (!signs_.empty()) {
-        MR_LOG_WARN("the data directory is a copy or restored, so the offsets of topics get a gap",
-                    {"remedy",
-                     "move back each position or Flink checkpoint that was saved after the copy, because it can skip "
-                     "events once its stream has grown. Commit no transaction that began before this start, because it "
-                     "may lack events, or its id may now name another"});
+        MR_LOG_WARN(
+            "the data directory is a copy or restored, so the offsets of topics get a gap, newer positions are "
+            "refused, and open transactions cannot commit");
     }
     co_await renew_origin();
     const Deadline deadline = Deadline::after(runtime_.clock, kGapsWaitMax);

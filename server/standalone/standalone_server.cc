@@ -8,6 +8,7 @@
 
 #include "common/keyvalue/rocksdb/rocksdb_engine.h"
 #include "common/metadata/embedded/embedded_metadata_store.h"
+#include "controller/backup/restore.h"
 #include "controller/server/controller.h"
 #include "segmentstore/storage/history/history_file.h"
 #include "segmentstore/storage/history/storage_history.h"
@@ -122,6 +123,11 @@ Task<Result<void>> StandaloneServer::start() {
     MR_CO_TRY(segmentstore::SegmentStoreOptions store_options, process_.complete(settings_.segment_store()));
     if (parts_ == ServerParts::kAll) store_options.ask_coordinator = controller::ask_through(controller_);
     MR_CO_TRY(store_options.is_restored, co_await restore_.is_restored());
+    if (store_options.is_restored && metadata_) {
+        store_options.before_listening = [this](controller::backup::LengthOf length_of) {
+            return controller::backup::note_restore(runtime_, *metadata_, std::move(length_of));
+        };
+    }
     auto store = co_await segmentstore::start_guarded(security_.data_runtime(), std::move(store_options),
                                                       std::bind_front(&StandaloneServer::guard, this));
     if (!store) co_return process_.store_error(std::move(store).error());
