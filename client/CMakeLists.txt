@@ -8,7 +8,7 @@ millrace_library(client
     bytes/byte_segment.cc bytes/byte_writer.cc client.cc control/controller_client.cc control/controller_list.cc
     control/controllers.cc group/balance.cc group/bookmarking.cc
     group/calls.cc group/codec.cc group/config.cc group/duties.cc group/feed.cc
-    group/frontier.cc group/group_admin.cc group/group_manager.cc group/group_reader.cc
+    group/frontier.cc group/group_admin.cc group/group_history.cc group/group_manager.cc group/group_reader.cc
     group/inbox.cc group/leases.cc
     group/lost_streams.cc group/member.cc
     group/plan.cc group/replay_limits.cc group/replica.cc group/state.cc group/time_windows.cc group/versioned.cc
@@ -17,7 +17,7 @@ millrace_library(client
     reader/beyond_head.cc reader/consumer.cc reader/event_reader.cc reader/handover.cc reader/position.cc
     reader/reader_core.cc reader/run_cutter.cc reader/segment_fetcher.cc reader/segment_graph.cc segment/append_connection.cc
     segment/append_pool.cc segment/locations.cc segment/request_connection.cc segment/retry.cc segment/segment_link.cc
-    segment/segment_pool.cc state/revisioned_segment.cc state/state_log.cc streams/saved_position.cc
+    segment/segment_pool.cc state/revisioned_segment.cc state/state_log.cc streams/histories.cc streams/saved_position.cc
     streams/segment_questions.cc streams/stream_admin.cc streams/stream_cut.cc streams/stream_manager.cc
     streams/stream_storage.cc streams/topic_calls.cc
     synchronizer/synchronizer.cc table/batcher.cc table/calls.cc table/iterator.cc table/layout.cc table/table_core.cc

@@ -12,7 +12,6 @@
 #include "client/bookmark/bookmark_calls.h"
 #include "client/bytes/byte_streams.h"
 #include "client/client_core.h"
-#include "client/group/frontier.h"
 #include "client/group/group_manager.h"
 #include "client/queue/queue_calls.h"
 #include "client/reader/event_reader.h"
@@ -113,16 +112,7 @@ public:
     }
 
     Result<std::unique_ptr<EventReader>> create_reader(const StreamName& stream, ReaderOptions options) override {
-        auto reader = client::make_event_reader(core_, stream, options);
-        // This only warns, because a program may read some of the keys on purpose.
-        for (const std::optional<Position>& position : {options.position, options.until}) {
-            if (!reader || !position) continue;
-            const auto found = client::block_on<client::group::Frontier>(
-                core_.home, [&] { return client::group::find_frontier(core_, stream, position->offsets, {}); });
-            if (!found && found.error().is(ErrorCode::kInvalidArgument))
-                MR_LOG_WARN("a position lacks a segment, so the reader may skip keys", {"stream", stream.to_string()});
-        }
-        return reader;
+        return client::make_event_reader(core_, stream, options);
     }
 
     Result<std::vector<BatchRange>> batch_ranges(const StreamName& stream, const BatchOptions& options) override {

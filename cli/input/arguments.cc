@@ -93,6 +93,11 @@ Result<Position> parse_position(const std::string& text, const std::optional<Str
     std::string spelled = text;
     if (text.starts_with('@')) {
         MR_TRY(const std::string contents, load_text_file(with_home(text.substr(1))));
+        if (contents.find('\0') != std::string::npos) {
+            return Error{ErrorCode::kInvalidArgument,
+                         "file '" + text.substr(1) +
+                             "' has NUL bytes, so it is binary, or UTF-16 without a byte order mark. Save it as UTF-8"};
+        }
         ContentLines lines{contents};
         spelled = lines.next() ? lines.content() : "";
         // A script that appends to the file would otherwise start at its oldest position each time.

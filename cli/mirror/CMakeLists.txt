@@ -2,7 +2,7 @@
 #
 # mirror: copies streams from another cluster with all their positions, and follows it.
 millrace_library(mirror
-  SOURCES batch_calls.cc copy_calls.cc finished_copy.cc left_behind.cc loop.cc lost_source.cc patterns.cc positions.cc
+  SOURCES batch_calls.cc copy_calls.cc finished_copy.cc histories.cc left_behind.cc loop.cc lost_source.cc patterns.cc positions.cc
     segment_copy.cc stream_copy.cc streams.cc
   USES base client config controller_rules model proto runtime schema telemetry transport wire
   LIBRARIES ${MILLRACE_RE2})

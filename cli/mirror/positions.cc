@@ -67,6 +67,14 @@ void raise_to(const records::Bookmark& bookmark, std::map<StreamName, Offsets>& 
     }
 }
 
+std::map<StreamName, std::uint32_t> histories_in(const records::Bookmark& bookmark) {
+    std::map<StreamName, std::uint32_t> histories;
+    for (const records::BookmarkPosition& position : bookmark.positions()) {
+        if (position.has_history()) histories[{position.scope(), position.stream()}] = position.history();
+    }
+    return histories;
+}
+
 }  // namespace
 
 Task<Result<void>> Positions::copy(Listing source, Account* account) {
@@ -110,8 +118,13 @@ Task<Result<void>> Positions::list(Listing source) {
             if (!page && is_final(page.error()) && !page.error().is(ErrorCode::kClosed)) break;
             if (!page) co_return Error{page.error()}.while_doing("the source");
             for (const records::Bookmark& one : page->bookmarks()) {
-                raise_to(one, one.has_reader() ? committed_[{one.reader().group_id(), one.reader().generation()}]
-                                               : listed[{scope, one.name(), false}].emplace(Position{}).cuts);
+                if (one.has_reader()) {
+                    raise_to(one, committed_[{one.reader().group_id(), one.reader().generation()}]);
+                    continue;
+                }
+                Position& position = listed[{scope, one.name(), false}].emplace(Position{});
+                raise_to(one, position.cuts);
+                position.histories = histories_in(one);
             }
             request.set_token(page->token());
         } while (!request.token().empty());
@@ -206,7 +219,7 @@ Task<Result<void>> Positions::store(Owner owner, Position position, Known& known
     if (position.group) {
         MR_CO_TRY_VOID(co_await store_group(std::move(owner), *position.group));
     } else {
-        MR_CO_TRY_VOID(co_await store_bookmark(std::move(owner), position.cuts, known));
+        MR_CO_TRY_VOID(co_await store_bookmark(std::move(owner), position, known));
     }
     known.stored = std::move(position);
     known.stored_at = sides_.now();
@@ -276,9 +289,11 @@ Task<Result<void>> Positions::store_group(Owner group, groups::State state) {
     co_return Error{ErrorCode::kVersionMismatch, "another program has changed reader group " + name.to_string()};
 }
 
-Task<Result<void>> Positions::store_bookmark(Owner bookmark, Cuts cuts, Known& known) {
+Task<Result<void>> Positions::store_bookmark(Owner bookmark, Position wanted, Known& known) {
     client::ControllerClient& target = sides_.target.controller;
-    rename_keys(patterns_, cuts);
+    rename_keys(patterns_, wanted.cuts);
+    rename_keys(patterns_, wanted.histories);
+    const Cuts& cuts = wanted.cuts;
     records::BookmarkRequest request;
     request.set_scope(bookmark.scope);
     request.set_name(bookmark.name);
@@ -298,6 +313,7 @@ Task<Result<void>> Positions::store_bookmark(Owner bookmark, Cuts cuts, Known& k
         records::BookmarkPosition& position = *request.add_positions();
         position.set_scope(stream.scope);
         position.set_stream(stream.stream);
+        if (wanted.histories.contains(stream)) position.set_history(wanted.histories.at(stream));
         for (const auto& [id, offset] : cut) {
             position.add_segments(id.value);
             position.add_offsets(offset);

@@ -31,7 +31,8 @@ private:
     };
     struct Position {
         Cuts cuts;
-        std::optional<client::group::State> group{};  // without its readers
+        std::optional<client::group::State> group{};      // without its readers
+        std::map<StreamName, std::uint32_t> histories{};  // of a bookmark, for the positions that have the field
         bool operator==(const Position&) const = default;
     };
     struct Known {
@@ -51,7 +52,7 @@ private:
     bool is_held(const Position& position) const;
     Task<Result<void>> store(Owner owner, Position position, Known& known);
     Task<Result<void>> store_group(Owner group, client::group::State state);
-    Task<Result<void>> store_bookmark(Owner bookmark, Cuts cuts, Known& known);
+    Task<Result<void>> store_bookmark(Owner bookmark, Position wanted, Known& known);
 
     Sides& sides_;
     const Patterns& patterns_;

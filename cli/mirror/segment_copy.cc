@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "cli/mirror/histories.h"
 #include "client/streams/segment_questions.h"
 #include "common/model/copy.h"
 #include "common/runtime/mutant.h"
@@ -142,7 +143,8 @@ Task<Result<void>> SegmentCopy::resume() {
     co_return ok();
 }
 
-// A source that was wiped, or restored from a backup, has the old ids. Only its bytes show that it is another one.
+// A source that was wiped, or restored from a backup, has the old ids. Its history shows that it is another one.
+// The bytes show that too, for a source that has no histories or has not noticed the restore.
 Task<Result<void>> SegmentCopy::compare(wire::StreamSegmentInfo copy) {
     const std::string segment = "segment " + segment_name(from_, id_);
     const std::int64_t end = copy.write_offset;
@@ -173,8 +175,9 @@ Task<Result<void>> SegmentCopy::compare(wire::StreamSegmentInfo copy) {
         const bool is_gone = bytes->error().is(ErrorCode::kTruncated) || bytes->error().is(ErrorCode::kNotFound);
         co_return is_gone ? must_compare() : bytes->error();
     }
-    if (std::ranges::equal(theirs->view(), ours->view()) || MR_MUTANT("mirror.trust_equal_ids")) co_return ok();
-    co_return stop(other + " has other bytes than its copy");
+    if (MR_MUTANT("mirror.trust_equal_ids")) co_return ok();
+    if (!std::ranges::equal(theirs->view(), ours->view())) co_return stop(other + " has other bytes than its copy");
+    co_return co_await inherit_histories(sides_, from_, to_);
 }
 
 Task<Result<void>> SegmentCopy::follow() {

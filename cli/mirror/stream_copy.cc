@@ -5,6 +5,7 @@
 
 #include "cli/mirror/copy_calls.h"
 #include "cli/mirror/finished_copy.h"
+#include "cli/mirror/histories.h"
 #include "client/control/call_into.h"
 #include "client/streams/segment_questions.h"
 #include "common/runtime/at_once.h"
@@ -386,6 +387,7 @@ Task<Result<void>> StreamCopy::look() {
     if (!is_running()) co_return ok();
     MR_CO_TRY_VOID(co_await check_origin());
     if (source_gone_) co_return ok();
+    MR_CO_TRY_VOID(co_await inherit_histories(sides_, from_, to_));
     MR_CO_TRY(std::string config, co_await source_config());
     if (config != config_) {
         CopyRequest request;

@@ -76,7 +76,8 @@ Result<std::unique_ptr<EventReader>> make_batch_reader(ClientCore& client, const
     return make_event_reader(client, range.stream,
                              {.position = Position{range.stream, {{range.segment, range.begin}}},
                               .until = Position{range.stream, {{range.segment, range.end}}},
-                              .memory_bytes = 4 * 1024 * 1024});
+                              .memory_bytes = 4 * 1024 * 1024},
+                             ReadKeys::kNamed);
 }
 
 }  // namespace millrace::client

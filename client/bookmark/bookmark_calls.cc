@@ -36,22 +36,38 @@ Result<BookmarkRequest> bookmark_request(const BookmarkName& name, const std::op
 std::vector<Position> to_positions(const google::protobuf::RepeatedPtrField<records::BookmarkPosition>& stored) {
     std::vector<Position> positions;
     for (const records::BookmarkPosition& one : stored) {
-        positions.push_back({{one.scope(), one.stream()}, {}});
+        positions.push_back({{one.scope(), one.stream()}, {}, one.history()});
         for (int i = 0; i < std::min(one.segments_size(), one.offsets_size()); ++i)
             positions.back().offsets.emplace(SegmentId{one.segments(i)}, one.offsets(i));
     }
     return positions;
 }
 
-BookmarkDescription to_description(const records::Bookmark& bookmark) {
+// A client that does not know the field `history` may omit finished segments.
+Task<Result<std::vector<Position>>> to_complete_positions(
+    ClientCore& client, const google::protobuf::RepeatedPtrField<records::BookmarkPosition>& stored) {
+    std::vector<Position> positions = to_positions(stored);
+    for (int i = 0; i < stored.size(); ++i) {
+        if (stored[i].has_history()) continue;
+        Position& position = positions[static_cast<std::size_t>(i)];
+        MR_CO_TRY(position, co_await group::complete_stored(client, position));
+    }
+    co_return positions;
+}
+
+Task<Result<BookmarkDescription>> to_description(ClientCore& client, const records::Bookmark& bookmark) {
     BookmarkDescription description{bookmark.name(), bookmark.reader().name(), {}, {}};
     if (bookmark.has_reader() && description.reader.empty())
         description.reader = std::to_string(bookmark.reader().number());
-    for (Position& position : to_positions(bookmark.positions())) description.streams.push_back({std::move(position)});
+    std::vector<Position> positions = to_positions(bookmark.positions());
+    if (!bookmark.has_reader()) {
+        MR_CO_TRY(positions, co_await to_complete_positions(client, bookmark.positions()));
+    }
+    for (Position& position : positions) description.streams.push_back({std::move(position)});
     if (bookmark.committed_ms() != 0)
         description.committed_at.emplace(std::chrono::milliseconds{bookmark.committed_ms()});
     description.marked = bookmark.mark_stamp() != 0;
-    return description;
+    co_return description;
 }
 
 // The reply lives in the caller's frame. Returns whether an earlier attempt may have taken effect.
@@ -89,6 +105,9 @@ Task<Result<std::shared_ptr<BookmarkCore>>> BookmarkCore::open(ClientCore& clien
     bookmark->nonce_ = reply.version().nonce();
     bookmark->number_ = reply.version().number();
     bookmark->positions_ = to_positions(reply.positions());
+    if (!bookmark->membership_) {
+        MR_CO_TRY(bookmark->positions_, co_await to_complete_positions(client, reply.positions()));
+    }
     co_return bookmark;
 }
 
@@ -101,6 +120,7 @@ Task<Result<void>> BookmarkCore::commit(TransactionCores transactions, std::vect
         records::BookmarkPosition& one = *request.add_positions();
         one.set_scope(position.stream.scope);
         one.set_stream(position.stream.stream);
+        if (!membership_) one.set_history(position.history);
         for (const auto& [segment, offset] : position.offsets) {
             one.add_segments(segment.value);
             one.add_offsets(offset);
@@ -170,7 +190,7 @@ Task<Result<BookmarkDescription>> describe_bookmark(ClientCore& client, Bookmark
     records::Bookmark reply;
     MR_CO_TRY_VOID(
         co_await call_for_bookmark(client, proto::kDescribeBookmarkMethod, request.SerializeAsString(), reply));
-    co_return to_description(reply);
+    co_return co_await to_description(client, reply);
 }
 
 Task<Result<std::vector<BookmarkDescription>>> list_bookmarks(ClientCore& client, std::string scope) {
@@ -191,7 +211,10 @@ Task<Result<void>> visit_bookmarks(ClientCore& client, std::string scope,
             co_await call_for_bookmark(client, proto::kListBookmarksMethod, request.SerializeAsString(), page);
         if (!called && called.error().is(ErrorCode::kNotFound)) co_return does_not_exist(Missing::Kind::kScope, scope);
         MR_CO_TRY_VOID(called);
-        for (const records::Bookmark& one : page.bookmarks()) visit(to_description(one));
+        for (const records::Bookmark& one : page.bookmarks()) {
+            MR_CO_TRY(BookmarkDescription description, co_await to_description(client, one));
+            visit(std::move(description));
+        }
         request.set_token(page.token());
     } while (!request.token().empty());
     co_return ok();

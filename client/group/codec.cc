@@ -148,6 +148,10 @@ void walk_checkpoint(auto& io, auto& name, std::map<StreamName, Cut>& cuts) {
     });
 }
 
+void walk_histories(auto& io, std::map<StreamName, std::int32_t>& histories) {
+    object(io, [&] { io(histories); });
+}
+
 }  // namespace
 
 Bytes encode_update(Update update) {
@@ -188,6 +192,12 @@ Bytes Checkpoint::to_bytes() const {
     for (const Position& position : positions) cuts[position.stream] = position.offsets;
     client::group::Encoder out;
     client::group::walk_checkpoint(out, name, cuts);
+    // Pravega's client reads no further than its own object.
+    std::map<StreamName, std::int32_t> histories;
+    for (const Position& position : positions) {
+        if (position.history != 0) histories[position.stream] = static_cast<std::int32_t>(position.history);
+    }
+    if (!histories.empty()) client::group::walk_histories(out, histories);
     return out.finish();
 }
 
@@ -196,8 +206,11 @@ Result<Checkpoint> Checkpoint::from_bytes(ByteView bytes) {
     std::map<StreamName, client::group::Cut> cuts;
     client::group::Decoder in{bytes};
     client::group::walk_checkpoint(in, checkpoint.name, cuts);
+    std::map<StreamName, std::int32_t> histories;
+    if (!in.at_end()) client::group::walk_histories(in, histories);
     if (in.failed()) return Error{ErrorCode::kInvalidArgument, "the bytes are not a checkpoint of a reader group"};
-    for (auto& [stream, cut] : cuts) checkpoint.positions.push_back({stream, std::move(cut)});
+    for (auto& [stream, cut] : cuts)
+        checkpoint.positions.push_back({stream, std::move(cut), static_cast<std::uint32_t>(histories[stream])});
     return checkpoint;
 }
 

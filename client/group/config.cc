@@ -68,8 +68,8 @@ Task<Result<void>> check_group_position(ClientCore& client, std::string what, St
         if (offset == -1) offset = 0;
     }
     MR_CO_TRY_VOID(check_position(what, position, stream));
-    MR_CO_TRY(const Standing standing, co_await find_saved_position(client, what, std::move(position)));
-    if (standing == Standing::kFits) co_return ok();
+    MR_CO_TRY(const Standing standing, co_await find_saved_position(client, what, position));
+    if (standing == Standing::kFits) co_return co_await check_complete(client, what, std::move(position));
     co_return Error{ErrorCode::kFailedPrecondition,
                     what + " belongs to an earlier stream " + stream.to_string() + ", which was deleted"};
 }
@@ -103,6 +103,19 @@ GroupConfig to_public_config(const Config& config) {
         result.streams.push_back({stream, position(from), position(config.end_of(stream))});
     }
     return result;
+}
+
+Task<Result<GroupConfig>> to_complete_config(ClientCore& client, Config config) {
+    GroupConfig result = to_public_config(config);
+    for (GroupStream& one : result.streams) {
+        if (one.until) {
+            MR_CO_TRY(one.until, co_await complete_stored(client, *one.until));
+        }
+        if (one.from) {
+            MR_CO_TRY(one.from, co_await complete_stored(client, *one.from, config.end_of(one.stream)));
+        }
+    }
+    co_return result;
 }
 
 Task<Result<Update>> first_state(ClientCore& client, Config config) {
@@ -149,8 +162,13 @@ Task<Result<void>> publish_checkpoint(ClientCore& client, GroupName group, Confi
             MR_CO_TRY(const bool replaced, co_await was_replaced(client, stream, finished.at(stream)));
             if (replaced) co_return ok();
         }
-        MR_CO_TRY(const Frontier frontier,
+        MR_CO_TRY(Frontier frontier,
                   co_await find_frontier(client, stream, cut_of(offsets, stream), config.end_of(stream)));
+        if (!frontier.finished.empty()) {
+            // The checkpoint names finished segments, and a reset to it would report their deletion as a loss.
+            MR_CO_TRY(Cut whole, co_await complete_offsets(client, stream, std::move(frontier)));
+            MR_CO_TRY(frontier, co_await find_frontier(client, stream, std::move(whole), {}));
+        }
         co_return co_await update_subscriber(client.controller, group, config, stream, frontier.stream_cut());
     };
     for (const auto& [stream, from] : config.from) {

@@ -18,6 +18,8 @@ Task<Result<void>> check_group_position(ClientCore& client, std::string what, St
 // Converts the configuration, and checks that a group can start with it. The result has no id or generation yet.
 Task<Result<Config>> to_stored_config(ClientCore& client, GroupConfig config);
 GroupConfig to_public_config(const Config& config);
+// Also names the finished segments that the stored cuts omit.
+Task<Result<GroupConfig>> to_complete_config(ClientCore& client, Config config);
 inline GroupConfig::Subscription subscription_of(const Config& config) {
     return static_cast<GroupConfig::Subscription>(config.subscription);
 }

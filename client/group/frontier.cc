@@ -60,7 +60,48 @@ public:
                         "the position does not cover all keys of stream " + stream_.to_string()};
     }
 
+    Task<Result<Cut>> complete(Cut offsets, Cut until) {
+        MR_CO_TRY_VOID(co_await look_up_ranges(offsets));
+        Gaps unnamed;
+        for (const auto& [id, offset] : offsets) unnamed.cover(found_.ranges.at(id));
+        if (unnamed.empty()) co_return offsets;
+        MR_CO_TRY(found_, co_await run(offsets, std::move(until)));
+        offsets.insert(found_.active.begin(), found_.active.end());
+        Cut finished;
+        for (const SegmentId id : found_.finished) finished[id] = 0;
+        MR_CO_TRY_VOID(co_await look_up_ranges(finished));
+        std::optional<Frontier> head;
+        for (auto entry = finished.rbegin(); entry != finished.rend(); ++entry) {
+            const SegmentId id = entry->first;
+            const KeyRange keys = found_.ranges.at(id);
+            // A successor that has begun shows that the segment is finished.
+            if (shares_keys(offsets.lower_bound(id), offsets.end(), found_, keys)) continue;
+            if (!head) {
+                MR_CO_TRY(Cut first, co_await client_.controller.head(stream_));
+                MR_CO_TRY(head, co_await find_frontier(client_, stream_, std::move(first), {}));
+            }
+            // A segment before the head has no events left, and a reader would report them as lost.
+            const Cut kept = head->stream_cut();
+            if (!shares_keys(kept.begin(), kept.upper_bound(id), *head, keys)) continue;
+            MR_CO_TRY(offsets[id], co_await length_of(id));
+        }
+        co_return offsets;
+    }
+
 private:
+    static bool shares_keys(Cut::const_iterator begin, Cut::const_iterator end, const Frontier& with_ranges,
+                            const KeyRange& keys) {
+        return std::any_of(begin, end,
+                           [&](const auto& one) { return with_ranges.ranges.at(one.first).overlaps(keys); });
+    }
+
+    Task<Result<std::int64_t>> length_of(SegmentId id) {
+        SegmentQuestions ask{client_};
+        const auto info = co_await ask.info(stream_, id);
+        if (!info && !info.error().is(ErrorCode::kNotFound)) co_return info.error();
+        co_return info ? info->write_offset : 0;
+    }
+
     // `offsets` lives in the caller's frame.
     Task<Result<void>> look_up_ranges(const Cut& offsets) {
         // Newest first, because an epoch also lists the older segments that are still open.
@@ -88,10 +129,7 @@ private:
             unnamed.cover(range);
             if (superseded || !gaps_.cover(range)) continue;
             if (offset < 0) {
-                SegmentQuestions ask{client_};
-                const auto info = co_await ask.info(stream_, id);
-                if (!info && !info.error().is(ErrorCode::kNotFound)) co_return info.error();
-                offset = info ? info->write_offset : 0;
+                MR_CO_TRY(offset, co_await length_of(id));
             }
             found_.active[id] = offset;
         }
@@ -176,6 +214,41 @@ bool Frontier::passes(const Frontier& end) const {
 Task<Result<Frontier>> find_frontier(ClientCore& client, StreamName stream, Cut offsets, Cut until) {
     FrontierSearch search{client, std::move(stream)};
     co_return co_await search.run(std::move(offsets), std::move(until));
+}
+
+Task<Result<Cut>> complete_offsets(ClientCore& client, StreamName stream, Cut offsets, Cut until) {
+    FrontierSearch search{client, std::move(stream)};
+    co_return co_await search.complete(std::move(offsets), std::move(until));
+}
+
+Task<Result<Cut>> complete_offsets(ClientCore& client, StreamName stream, Frontier frontier) {
+    if (frontier.finished.empty()) co_return std::move(frontier.active);
+    co_return co_await complete_offsets(client, std::move(stream), std::move(frontier.active));
+}
+
+Task<Result<Position>> complete_stored(ClientCore& client, Position position, Cut until) {
+    Result<Cut> whole = co_await complete_offsets(client, position.stream, position.offsets, std::move(until));
+    if (!whole && is_worth_retry(whole.error()) && !whole.error().is(ErrorCode::kFailedPrecondition))
+        co_return whole.error();
+    if (whole) position.offsets = std::move(*whole);
+    co_return position;
+}
+
+Task<Result<void>> check_complete(ClientCore& client, std::string what, Position position) {
+    Result<Cut> whole = co_await complete_offsets(client, position.stream, position.offsets);
+    // The server has dropped the position's epochs, so it lies before the head, and a reader reports that.
+    if (!whole && whole.error().is(ErrorCode::kNotFound)) co_return ok();
+    if (!whole && whole.error().is(ErrorCode::kInvalidArgument)) {
+        StreamAdmin admin{client};
+        MR_CO_TRY(Position tail, co_await admin.tail(position.stream));
+        whole = co_await complete_offsets(client, position.stream, position.offsets, std::move(tail.offsets));
+    }
+    if (!whole) co_return whole.error();
+    if (whole->size() == position.offsets.size()) co_return ok();
+    position.offsets = std::move(*whole);
+    co_return Error{ErrorCode::kInvalidArgument,
+                    what + " does not cover all keys of stream " + position.stream.to_string() +
+                        ". If it should lie behind all present events of the other keys, use " + position.to_string()};
 }
 
 Task<Result<std::vector<UnreadPart>>> parts_after(ClientCore& client, StreamName stream, Frontier from, Cut until) {

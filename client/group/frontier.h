@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Restores what a position or checkpoint omits. Both name only the segments being read, so they have a gap in the key
-// space where a merged segment waits for its last predecessor, or where the group has reached its end.
+// Restores what a group's state omits. It names only the segments being read, so it has a gap in the key space where a
+// merged segment waits for its last predecessor, or where the group has reached its end. A position must name the
+// finished segments there (docs/formats/positions.md#completeness).
 // Thread rule: executor-confined. Lifetime: the client core outlives every call.
 #pragma once
 
 #include "client/client_core.h"
 #include "client/group/state.h"
+#include "millrace/event_reader.h"
 
 namespace millrace::client::group {
 
@@ -26,6 +28,15 @@ struct Frontier {
 // A negative offset means the end of its segment. `until` is the group's end, or empty.
 // Errors: kNotFound (the stream or a segment), kInvalidArgument (some keys have no segment).
 Task<Result<Frontier>> find_frontier(ClientCore& client, StreamName stream, Cut offsets, Cut until);
+
+// Adds the finished segments that the offsets omit, each at its end. Errors: those of find_frontier().
+Task<Result<Cut>> complete_offsets(ClientCore& client, StreamName stream, Cut offsets, Cut until = {});
+// The offsets of the frontier's position.
+Task<Result<Cut>> complete_offsets(ClientCore& client, StreamName stream, Frontier frontier);
+// For a stored position in which an omission means "read". It stays as it is if it does not fit its stream.
+Task<Result<Position>> complete_stored(ClientCore& client, Position position, Cut until = {});
+// kInvalidArgument begins with `what`, and has the text that would work: the position omits some keys.
+Task<Result<void>> check_complete(ClientCore& client, std::string what, Position position);
 
 struct UnreadPart {
     SegmentId segment;

@@ -8,6 +8,7 @@
 #include "client/group/config.h"
 #include "client/group/duties.h"
 #include "client/group/frontier.h"
+#include "client/group/group_history.h"
 #include "client/group/lost_streams.h"
 #include "client/streams/saved_position.h"
 #include "client/streams/stream_admin.h"
@@ -113,26 +114,43 @@ Task<Result<std::vector<std::string>>> GroupAdmin::list(std::string scope) {
 
 Task<Result<GroupConfig>> GroupAdmin::configuration(GroupName group) {
     MR_CO_TRY(const Config config, co_await stored_config(std::move(group)));
-    co_return to_public_config(config);
+    co_return co_await to_complete_config(client_, config);
+}
+
+Task<Result<GroupAdmin::Snapshot>> GroupAdmin::snapshot(GroupName group, ReplayLimits* limits) {
+    std::int64_t revision = 0;
+    const auto note = [&revision](Replica& replica) -> Task<Result<void>> {
+        revision = replica.revision();
+        co_return ok();
+    };
+    MR_CO_TRY(State state, co_await with_replica(group, note, limits));
+    MR_CO_TRY(const bool predates, co_await predates_restore(client_, std::move(group), revision));
+    co_return Snapshot{std::move(state), predates};
+}
+
+Task<Result<Position>> GroupAdmin::position_of(StreamName stream, Frontier frontier, bool predates) {
+    MR_CO_TRY(const std::uint32_t history, co_await history_in(client_, stream, predates));
+    MR_CO_TRY(Cut offsets, co_await complete_offsets(client_, stream, std::move(frontier)));
+    co_return Position{std::move(stream), std::move(offsets), history};
 }
 
 Task<Result<GroupDescription>> GroupAdmin::describe(GroupName group) {
-    MR_CO_TRY(State state, co_await with_replica(std::move(group)));
-    co_return co_await description_of(std::move(state));
+    MR_CO_TRY(Snapshot now, co_await snapshot(std::move(group)));
+    co_return co_await description_of(std::move(now.state), now.predates_restore);
 }
 
 Task<Result<GroupDescription>> GroupAdmin::describe_within(GroupName group, ReplayLimits& limits) {
-    MR_CO_TRY(State state, co_await with_replica(std::move(group), nullptr, &limits));
-    co_return co_await description_of(std::move(state));
+    MR_CO_TRY(Snapshot now, co_await snapshot(std::move(group), &limits));
+    co_return co_await description_of(std::move(now.state), now.predates_restore);
 }
 
-Task<Result<GroupDescription>> GroupAdmin::description_of(State state) {
+Task<Result<GroupDescription>> GroupAdmin::description_of(State state, bool predates) {
     if (!state.future.empty()) {
         MR_CO_TRY(const auto finished, co_await finished_before_start(client_, state.config));
         drop_predecessors(state, finished);
     }
     GroupDescription description;
-    description.config = to_public_config(state.config);
+    MR_CO_TRY(description.config, co_await to_complete_config(client_, state.config));
     description.marked = is_marked(state);
     description.generation = state.config.generation;
     const auto leased = leased_readers(state);
@@ -150,7 +168,7 @@ Task<Result<GroupDescription>> GroupAdmin::description_of(State state) {
             MR_CO_TRY(one.deleted, co_await was_replaced(client_, stream, finished.at(stream)));
         }
         if (frontier && !one.deleted) {
-            one.position.offsets = frontier->active;
+            MR_CO_TRY(one.position, co_await position_of(stream, *frontier, predates));
             MR_CO_TRY(one.unread_bytes, co_await bytes_after(client_, stream, *frontier, until));
         } else if (!frontier) {
             one.deleted = shows_deletion(frontier.error(), one.position.offsets);
@@ -175,17 +193,24 @@ Task<Result<void>> GroupAdmin::reader_offline(GroupName group, std::string reade
         add_removal(state, reader, updates);
         return updates;
     };
-    MR_CO_TRY_VOID(co_await with_replica(group, [&](Replica& replica) { return replica.write(decide); }));
+    const auto take_offline = [&](Replica& replica) -> Task<Result<void>> {
+        MR_CO_TRY_VOID(co_await check_group_history(client_, replica));
+        co_return co_await replica.write(decide);
+    };
+    MR_CO_TRY_VOID(co_await with_replica(group, take_offline));
     co_return ok();
 }
 
 Task<Result<void>> GroupAdmin::recover_readers(GroupName group, bool unmarks) {
-    const auto recover = [&](Replica& replica) { return recover_ended_stays(client_, replica, unmarks); };
+    const auto recover = [&](Replica& replica) -> Task<Result<void>> {
+        MR_CO_TRY_VOID(co_await check_group_history(client_, replica));
+        co_return co_await recover_ended_stays(client_, replica, unmarks);
+    };
     MR_CO_TRY_VOID(co_await with_replica(std::move(group), recover));
     co_return ok();
 }
 
-Task<Result<Checkpoint>> GroupAdmin::to_checkpoint(std::string name, State state, Offsets offsets) {
+Task<Result<Checkpoint>> GroupAdmin::to_checkpoint(std::string name, State state, Offsets offsets, bool predates) {
     Checkpoint checkpoint{std::move(name), {}};
     const FinishedStreams finished = finished_streams(state);
     for (const auto& [stream, from] : state.config.from) {
@@ -198,7 +223,9 @@ Task<Result<Checkpoint>> GroupAdmin::to_checkpoint(std::string name, State state
         }
         auto frontier = co_await find_frontier(client_, stream, cut, state.config.end_of(stream));
         if (!frontier && !shows_deletion(frontier.error(), cut)) co_return frontier.error();
-        if (frontier) checkpoint.positions.push_back({stream, std::move(frontier->active)});
+        if (!frontier) continue;
+        MR_CO_TRY(Position position, co_await position_of(stream, std::move(*frontier), predates));
+        checkpoint.positions.push_back(std::move(position));
     }
     if (checkpoint.positions.empty())
         co_return Error{ErrorCode::kNotFound, "the group has no position, because all its streams were deleted"};
@@ -211,6 +238,7 @@ Task<Result<Checkpoint>> GroupAdmin::checkpoint(GroupName group, std::string nam
     Clock& clock = client_.runtime.clock;
     const auto deadline = Deadline::after(clock, std::clamp<Millis>(timeout, Millis{}, std::chrono::years{1}));
     const auto take = [&](Replica& replica) -> Task<Result<void>> {
+        MR_CO_TRY_VOID(co_await check_group_history(client_, replica));
         MR_CO_TRY_VOID(co_await replica.write([&](const State& state) { return plan_checkpoint(state, name); }));
         while (replica.state().checkpoints.missing.contains(name)) {
             if (deadline.passed(clock)) {
@@ -233,18 +261,19 @@ Task<Result<Checkpoint>> GroupAdmin::checkpoint(GroupName group, std::string nam
     if (subscription_of(state.config) == GroupConfig::Subscription::kReleaseAtCheckpoint) {
         MR_CO_TRY_VOID(co_await publish_checkpoint(client_, group, state.config, offsets, finished_streams(state)));
     }
-    co_return co_await to_checkpoint(name, state, offsets);
+    co_return co_await to_checkpoint(name, state, offsets, false);
 }
 
 Task<Result<Checkpoint>> GroupAdmin::last_checkpoint(GroupName group) {
-    MR_CO_TRY(const State state, co_await with_replica(group));
+    MR_CO_TRY(const Snapshot now, co_await snapshot(group));
+    const auto& [state, predates] = now;
     const Checkpoints& all = state.checkpoints;
     // `last` misses a checkpoint that had no reader to wait for.
     const auto newest = std::find_if(all.names.rbegin(), all.names.rend(), [&](const std::string& name) {
         return !is_silent(name) && all.offsets.contains(name) && !all.missing.contains(name);
     });
-    if (newest != all.names.rend()) co_return co_await to_checkpoint(*newest, state, all.offsets.at(*newest));
-    if (!all.last.empty()) co_return co_await to_checkpoint("", state, all.last);
+    if (newest != all.names.rend()) co_return co_await to_checkpoint(*newest, state, all.offsets.at(*newest), predates);
+    if (!all.last.empty()) co_return co_await to_checkpoint("", state, all.last, predates);
     co_return Error{ErrorCode::kFailedPrecondition,
                     "reader group " + group.to_string() + " has no checkpoint since its creation or last reset"};
 }
@@ -315,13 +344,19 @@ Task<Result<void>> GroupAdmin::reset_to_checkpoint(GroupName group, Checkpoint c
         if (!end) co_return Error{ErrorCode::kInvalidArgument, foreign + "lacks stream " + stream.to_string()};
         cut = end->active;
     }
-    co_return co_await reset(std::move(group), to_public_config(config));
+    // A checkpoint without histories may come from a client that omits finished segments.
+    MR_CO_TRY(GroupConfig next, co_await to_complete_config(client_, config));
+    for (GroupStream& one : next.streams) {
+        const auto given = std::ranges::find(checkpoint.positions, one.stream, &Position::stream);
+        if (one.from && given != checkpoint.positions.end() && given->history != 0) one.from = *given;
+    }
+    co_return co_await reset(std::move(group), std::move(next));
 }
 
 Task<Result<void>> GroupAdmin::reset_to_time(GroupName group, std::chrono::system_clock::time_point time) {
     MR_CO_TRY(const Config stored, co_await stored_config(group));
     MR_CO_TRY(const Config kept, co_await without_deleted_streams(client_, stored));
-    GroupConfig config = to_public_config(kept);
+    MR_CO_TRY(GroupConfig config, co_await to_complete_config(client_, kept));
     StreamAdmin streams{client_};
     for (GroupStream& one : config.streams) {
         MR_CO_TRY(one.from, co_await streams.position_at(one.stream, time));

@@ -6,6 +6,8 @@
 
 #include "client/group/replica.h"
 
+#include "client/group/frontier.h"
+
 namespace millrace::client::group {
 
 class GroupAdmin {
@@ -29,13 +31,20 @@ public:
     Task<Result<void>> release(GroupName group, Position position);
 
 private:
+    struct Snapshot {
+        State state;
+        bool predates_restore = false;
+    };
+
+    Task<Result<Snapshot>> snapshot(GroupName group, ReplayLimits* limits = nullptr);
+    Task<Result<Position>> position_of(StreamName stream, Frontier frontier, bool predates);
     // Runs `work`, if given, on a fresh replica, and returns the resulting state.
     Task<Result<State>> with_replica(GroupName group, std::function<Task<Result<void>>(Replica&)> work = {},
                                      ReplayLimits* limits = nullptr);
-    Task<Result<GroupDescription>> description_of(State state);
+    Task<Result<GroupDescription>> description_of(State state, bool predates);
     Task<Result<Config>> stored_config(GroupName group);
     // Leaves out the streams that were deleted.
-    Task<Result<Checkpoint>> to_checkpoint(std::string name, State state, Offsets offsets);
+    Task<Result<Checkpoint>> to_checkpoint(std::string name, State state, Offsets offsets, bool predates);
 
     ClientCore& client_;
 };

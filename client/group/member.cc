@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "client/group/config.h"
+#include "client/group/group_history.h"
 #include "client/group/plan.h"
 #include "common/runtime/mutant.h"
 #include "common/telemetry/log.h"
@@ -98,6 +99,7 @@ Task<void> Member::run() {
 Task<Result<void>> Member::round() {
     Clock& clock = client_.runtime.clock;
     if (std::exchange(stale_, false)) MR_CO_TRY_VOID(co_await replica_.refresh());
+    if (!heartbeat_at_ && conflicts_ == 0) MR_CO_TRY_VOID(co_await check_group_history(client_, replica_));
     const Millis started = uptime();
     const std::uint64_t commits = commits_requested_;
     detector_.observe(replica_.state(), started);

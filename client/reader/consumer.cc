@@ -45,6 +45,7 @@ std::optional<Result<EventReader::Next>> Consumer::poll() {
         } else if (const auto* change = std::get_if<PositionChange>(&item)) {
             for (const auto& [segment, offset] : change->set) position_.offsets[segment] = offset;
             for (const SegmentId segment : change->forget) position_.offsets.erase(segment);
+            if (change->history != 0) position_.history = change->history;
         } else if (auto* failure = std::get_if<Failure>(&item)) {
             if (failure->final)
                 failed_ = std::move(failure->error);

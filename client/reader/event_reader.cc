@@ -92,10 +92,11 @@ private:
 
 }  // namespace
 
-Result<std::unique_ptr<EventReader>> make_event_reader(ClientCore& client, StreamName stream, ReaderOptions options) {
+Result<std::unique_ptr<EventReader>> make_event_reader(ClientCore& client, StreamName stream, ReaderOptions options,
+                                                       ReadKeys keys) {
     MR_TRY(auto core, block_on<std::shared_ptr<ReaderCore>>(
-                          client.home, [&client, stream, options]() -> Task<Result<std::shared_ptr<ReaderCore>>> {
-                              co_return co_await ReaderCore::open(client, stream, options);
+                          client.home, [&client, stream, options, keys]() -> Task<Result<std::shared_ptr<ReaderCore>>> {
+                              co_return co_await ReaderCore::open(client, stream, options, keys);
                           }));
     return std::unique_ptr<EventReader>{std::make_unique<EventReaderFace>(client, std::move(core))};
 }

@@ -10,6 +10,7 @@
 namespace millrace::client {
 
 // Blocks until the start position is known. Any thread except the client's.
-Result<std::unique_ptr<EventReader>> make_event_reader(ClientCore& client, StreamName stream, ReaderOptions options);
+Result<std::unique_ptr<EventReader>> make_event_reader(ClientCore& client, StreamName stream, ReaderOptions options,
+                                                       ReadKeys keys = ReadKeys::kAll);
 
 }  // namespace millrace::client

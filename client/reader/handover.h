@@ -36,8 +36,9 @@ struct EventRun {
 };
 // Changes the segments that the position names. This item is queued after the last events of the segments in `forget`.
 struct PositionChange {
-    std::vector<SegmentId> forget;
-    std::vector<std::pair<SegmentId, std::int64_t>> set;
+    std::vector<SegmentId> forget{};
+    std::vector<std::pair<SegmentId, std::int64_t>> set{};
+    std::uint32_t history = 0;  // 0: it stays
 };
 // An error, delivered in order with the events. `final`: nothing follows it.
 struct Failure {

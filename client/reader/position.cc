@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Formats, parses and locally validates positions.
+#include <algorithm>
 #include <charconv>
 
 #include "client/reader/check_position.h"
+#include "common/base/crc32c.h"
+#include "common/base/text.h"
 #include "millrace/event_reader.h"
 
 namespace millrace {
@@ -26,18 +29,24 @@ bool take_number(std::string_view& text, char end, Number& number) {
     return end != ',' || !text.empty();
 }
 
+constexpr std::size_t kHistoryDigits = 8;
+constexpr std::size_t kCheckDigits = 4;
+
 }  // namespace
 
 std::string Position::to_string() const {
-    std::string text = stream.to_string() + ":";
-    bool first = true;
+    std::string text;
     for (const auto& [segment, offset] : offsets) {
-        if (!first) text += ',';
-        first = false;
+        if (!text.empty()) text += ',';
         text += millrace::to_string(segment.epoch()) + '.' + std::to_string(segment.number()) + '@' +
                 std::to_string(offset);
     }
-    return text;
+    if (history != 0) {
+        text += '~' + hex_digits(history, kHistoryDigits);
+        // The check leaves out the name, which differs for a copy in another scope.
+        text += hex_digits(crc32c(as_bytes(text)) & 0xffff, kCheckDigits);
+    }
+    return stream.to_string() + ":" + text;
 }
 
 Result<Position> Position::parse(std::string_view text) {
@@ -56,7 +65,8 @@ Result<Position> Position::parse(std::string_view text) {
     if (auto legal = check_internal_name("stream", position.stream.stream); !legal)
         return wrong(legal.error().detail());
 
-    std::string_view rest = text.substr(colon + 1);
+    const std::size_t tilde = std::min(text.find('~', colon), text.size());
+    std::string_view rest = text.substr(colon + 1, tilde - colon - 1);
     if (rest.empty()) return wrong("it names no segment");
     while (!rest.empty()) {
         std::int32_t epoch = 0;
@@ -68,6 +78,15 @@ Result<Position> Position::parse(std::string_view text) {
         if (!position.offsets.emplace(SegmentId::of(number, StreamEpoch{epoch}), offset).second) {
             return wrong("segment " + std::to_string(epoch) + "." + std::to_string(number) + " is named twice");
         }
+    }
+    if (tilde == text.size()) return position;
+    position.history = static_cast<std::uint32_t>(parse_hex_digits(text.substr(tilde + 1, kHistoryDigits)).value_or(0));
+    if (!position.to_string().ends_with(text.substr(tilde)) ||
+        text.size() - tilde != 1 + kHistoryDigits + kCheckDigits) {
+        return Error{ErrorCode::kInvalidArgument,
+                     "'" + std::string{text.substr(0, 200)} +
+                         "' is not a position: it was changed or cut short. If you have edited it on purpose, remove "
+                         "the '~' and all that follows"};
     }
     return position;
 }

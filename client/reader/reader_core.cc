@@ -6,16 +6,18 @@
 #include <algorithm>
 #include <utility>
 
+#include "client/group/frontier.h"
 #include "client/reader/beyond_head.h"
 #include "client/reader/check_position.h"
+#include "client/streams/histories.h"
 #include "client/streams/saved_position.h"
 #include "client/streams/stream_admin.h"
 #include "common/base/error_reasons.h"
 
 namespace millrace::client {
 
-Task<Result<std::shared_ptr<ReaderCore>>> ReaderCore::open(ClientCore& client, StreamName stream,
-                                                           ReaderOptions options) {
+Task<Result<std::shared_ptr<ReaderCore>>> ReaderCore::open(ClientCore& client, StreamName stream, ReaderOptions options,
+                                                           ReadKeys keys) {
     MR_CO_TRY_VOID(check_reader_memory("ReaderOptions::memory_bytes", options.memory_bytes));
     MR_CO_TRY_VOID(check_internal_name("scope", stream.scope));
     MR_CO_TRY_VOID(check_internal_name("stream", stream.stream));
@@ -27,13 +29,20 @@ Task<Result<std::shared_ptr<ReaderCore>>> ReaderCore::open(ClientCore& client, S
     std::map<SegmentId, std::int64_t> later_starts;
     std::optional<Error> skipped;
     if (options.position) {
+        const std::string what = "the position to begin at";
         start = *options.position;
-        MR_CO_TRY(const Standing standing, co_await find_saved_position(client, "the position to begin at", start));
+        if (keys == ReadKeys::kAll) {
+            MR_CO_TRY(const records::Histories histories, co_await fetch_histories(client.controller, stream));
+            start.history = histories.current();
+        }
+        MR_CO_TRY(const Standing standing, co_await find_saved_position(client, what, *options.position));
         // The stream was recreated, so all its events are unread.
         if (standing == Standing::kEarlierStream) {
             skipped.emplace(ErrorCode::kTruncated,
                             "the position belongs to an earlier stream " + stream.to_string() + ", which was deleted");
             MR_CO_TRY(start, co_await admin.head(stream));
+        } else if (keys == ReadKeys::kAll) {
+            MR_CO_TRY_VOID(co_await group::check_complete(client, what, *options.position));
         }
     } else if (options.from == ReaderOptions::From::kTail) {
         MR_CO_TRY(start, co_await admin.tail(stream));
@@ -55,6 +64,7 @@ Task<Result<std::shared_ptr<ReaderCore>>> ReaderCore::open(ClientCore& client, S
                             what + " belongs to an earlier stream " + stream.to_string() + ", which was deleted"}
                 .because(ErrorReason::kEndPosition);
         }
+        if (keys == ReadKeys::kAll) MR_CO_TRY_VOID(co_await group::check_complete(client, what, *options.until));
     }
     auto reader = std::make_shared<ReaderCore>(client, std::move(stream), std::move(options), std::move(start));
     reader->later_starts_ = std::move(later_starts);
@@ -73,7 +83,9 @@ ReaderCore::ReaderCore(ClientCore& client, StreamName stream, ReaderOptions opti
       options_{std::move(options)},
       start_{std::move(start)},
       handover_{[this] { arrived_.notify_all(); }},
-      context_{client} {}
+      context_{client} {
+    if (start_.history != 0) context_.check_after_outage([this] { return follow_history(); });
+}
 
 ReaderCore::~ReaderCore() = default;
 
@@ -112,6 +124,7 @@ Task<void> ReaderCore::fetch(SegmentId segment, std::int64_t offset) {
         auto fetched = co_await fetcher.fetch(read_ahead_bytes());
         if (gate_.closed()) co_return;
         if (!fetched) co_return fail(std::move(fetched).error());
+        fetched_.offsets[segment] = fetcher.received();
         for (Bytes& run : fetched->runs) handover_.push(EventRun{segment, std::move(run), read_ahead});
         if (fetched->truncated || fetched->passes_gap)
             handover_.push(PositionChange{{}, {{segment, fetcher.position()}}});
@@ -174,11 +187,23 @@ Task<void> ReaderCore::segment_ended(SegmentId segment, bool at_until) {
         return later_starts_.contains(begun) ? later_starts_.at(begun) : 0;
     };
     for (const SegmentId begun : change.begin) position.set.emplace_back(begun, start_of(begun));
+    fetched_.offsets.insert(position.set.begin(), position.set.end());
+    for (const SegmentId forgotten : change.forget) fetched_.offsets.erase(forgotten);
     if (!position.forget.empty() || !position.set.empty()) handover_.push(std::move(position));
     for (const SegmentId begun : change.begin) begin_fetching(begun, start_of(begun));
     // Wake the fetchers: with fewer segments, each may read further ahead.
     room_.notify_all();
     if (graph_->finished()) handover_.push(EndOfStream{});
+}
+
+Task<Result<void>> ReaderCore::follow_history() {
+    ControllerClient& controller = client_.controller;
+    MR_CO_TRY(const records::Histories histories, co_await fetch_histories(controller, stream_, controller.briefly()));
+    if (histories.current() == 0 || histories.current() == fetched_.history) co_return ok();
+    MR_CO_TRY_VOID(check_history("the reader's place", histories, fetched_));
+    fetched_.history = histories.current();
+    handover_.push(PositionChange{.history = fetched_.history});
+    co_return ok();
 }
 
 void ReaderCore::fail(Error error) {

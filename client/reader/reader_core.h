@@ -22,10 +22,14 @@
 
 namespace millrace::client {
 
+// A batch reader's positions name only its segment.
+enum class ReadKeys : std::uint8_t { kAll, kNamed };
+
 class ReaderCore : public std::enable_shared_from_this<ReaderCore> {
 public:
-    // Errors: kInvalidArgument, kNotFound, kUnavailable.
-    static Task<Result<std::shared_ptr<ReaderCore>>> open(ClientCore& client, StreamName stream, ReaderOptions options);
+    // Errors: kInvalidArgument, kFailedPrecondition, kNotFound, kUnavailable.
+    static Task<Result<std::shared_ptr<ReaderCore>>> open(ClientCore& client, StreamName stream, ReaderOptions options,
+                                                          ReadKeys keys = ReadKeys::kAll);
 
     ReaderCore(ClientCore& client, StreamName stream, ReaderOptions options, Position start);
     ~ReaderCore();
@@ -47,6 +51,8 @@ private:
     Task<void> segment_ended(SegmentId segment, bool at_until);
     // Whether the segment lies before `until`, wholly or in part.
     Task<Result<bool>> is_wanted(SegmentId segment);
+    // Moves the position into the stream's current history, unless the reader has got events that this lacks.
+    Task<Result<void>> follow_history();
     // Fails the reader permanently.
     void fail(Error error);
     std::size_t read_ahead_bytes() const;
@@ -55,6 +61,7 @@ private:
     const StreamName stream_;
     const ReaderOptions options_;
     const Position start_;
+    Position fetched_ = start_;  // behind all bytes that the stores have sent
     // A reader from the head has not missed the records before these positions: they were gone when it opened.
     std::map<SegmentId, std::int64_t> later_starts_;
     Handover handover_;

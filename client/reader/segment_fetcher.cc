@@ -68,6 +68,15 @@ Task<Result<void>> FetchContext::pause(std::chrono::nanoseconds duration) {
     co_return ok();
 }
 
+Task<Result<void>> FetchContext::run_check(std::uint64_t broken) {
+    const Permits::Permit turn = co_await checking_.take();
+    if (stopping_) co_return Error{ErrorCode::kClosed, "the reader is closed"};
+    if (!needs_check(broken)) co_return ok();
+    MR_CO_TRY_VOID(co_await check_());
+    checked_on_ = broken;
+    co_return ok();
+}
+
 Task<void> FetchContext::stop() {
     stopping_ = true;
     stop_.notify_all();
@@ -95,7 +104,8 @@ Task<Result<SegmentFetcher::Fetched>> SegmentFetcher::fetch(std::size_t bytes_ma
     const auto length = static_cast<std::int32_t>(std::min(static_cast<std::int64_t>(most), until_ - offset_));
     retry_.trying();
     // A connection may break unnoticed while the application is slow and no read is in flight.
-    if (const std::uint64_t broken = pool.broken(); std::exchange(broken_, broken) != broken) store_was_away_ = true;
+    const std::uint64_t broken = pool.broken();
+    if (std::exchange(broken_, broken) != broken || context_.needs_check(broken)) store_was_away_ = true;
     const bool store_is_back = store_was_away_;
     if (store_was_away_) {
         // A read beyond the end would wait until the segment has grown, and then start inside an event.
@@ -103,6 +113,10 @@ Task<Result<SegmentFetcher::Fetched>> SegmentFetcher::fetch(std::size_t bytes_ma
         const auto info = co_await ask.info(stream_, segment_);
         if (info) {
             MR_CO_TRY_VOID(check_end("the reader's place", *info, offset_));
+            // The store has answered, so the controller is no longer that of the time before a restore.
+            const Result<void> checked = co_await context_.run_check(broken);
+            if (!checked && checked.error().is(ErrorCode::kFailedPrecondition)) co_return checked.error();
+            if (!checked) co_return co_await retry_after(checked.error(), "reading segment " + name_);
         } else if (!info.error().is(ErrorCode::kNotFound)) {
             co_return co_await retry_after(info.error(), "reading segment " + name_);
         }

@@ -6,12 +6,14 @@
 
 #include <atomic>
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "client/client_core.h"
 #include "client/reader/run_cutter.h"
+#include "common/runtime/permits.h"
 
 namespace millrace::client {
 
@@ -30,6 +32,8 @@ public:
           pool_{client.runtime, client.locations, client.tokens, client.connections},
           connected_before_{connected_before} {}
 
+    // After a connection has broken, no fetcher reads until `check` has succeeded. Its kFailedPrecondition is final.
+    void check_after_outage(std::function<Task<Result<void>>()> check) { check_ = std::move(check); }
     // Retries for the client's retry timeout.
     Task<Result<std::vector<Successor>>> successors(StreamName stream, SegmentId segment);
     // Pauses before the next attempt, or returns the final error.
@@ -44,6 +48,8 @@ private:
     friend class SegmentFetcher;
 
     Task<Result<void>> pause(std::chrono::nanoseconds duration);
+    bool needs_check(std::uint64_t broken) const { return check_ && checked_on_ < broken; }
+    Task<Result<void>> run_check(std::uint64_t broken);
 
     ClientCore& client_;
     SegmentPool pool_;  // not shared, because closing the connection is the only way to cancel a waiting read
@@ -51,6 +57,9 @@ private:
     bool stopping_ = false;
     std::atomic<std::uint64_t> retries_ = 0;
     Signal stop_;
+    std::function<Task<Result<void>>()> check_;
+    std::uint64_t checked_on_ = 0;  // the number of broken connections before the last check
+    Permits checking_{1};
 };
 
 class SegmentFetcher {
@@ -71,6 +80,8 @@ public:
 
     // The end of the last whole event.
     std::int64_t position() const { return offset_ - static_cast<std::int64_t>(cutter_.pending_bytes()); }
+    // Includes the part of an incomplete event.
+    std::int64_t received() const { return offset_; }
     std::int64_t until() const { return until_; }
     bool at_until() const { return !damage_ && offset_ >= until_; }
 

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "client/reader/run_cutter.h"
+#include "client/streams/histories.h"
 #include "client/streams/segment_questions.h"
 #include "common/runtime/at_once.h"
 
@@ -77,6 +78,15 @@ Task<Result<void>> check_gone_segment(ClientCore& client, std::string what, Stre
                            "comes from another server");
 }
 
+// A recreated stream continues the old one's segment numbers.
+Task<Result<std::int32_t>> first_number_of(ClientCore& client, StreamName stream) {
+    const auto first = co_await client.controller.epoch_segments(stream, StreamEpoch{0});
+    if (!first && !first.error().is(ErrorCode::kNotFound)) co_return first.error();
+    if (!first || first->empty()) co_return 0;
+    const auto number = [](const SegmentRange& made) { return made.id.number(); };
+    co_return number(*std::ranges::min_element(*first, {}, number));
+}
+
 }  // namespace
 
 std::optional<std::int64_t> pass_events(ByteView bytes, std::int64_t at, std::int64_t stop, std::int64_t end) {
@@ -99,7 +109,12 @@ Result<void> check_end(std::string_view what, const wire::StreamSegmentInfo& inf
 Task<Result<Standing>> find_saved_position(ClientCore& client, std::string what, Position position) {
     const StreamName& stream = position.stream;
     // Fails if the stream does not exist. The reply is small, which matters with one batch reader per segment.
-    MR_CO_TRY_VOID(co_await client.controller.configuration(stream));
+    MR_CO_TRY(const records::Histories histories, co_await fetch_histories(client.controller, stream));
+    if (const Result<void> fits = check_history(what, histories, position); !fits) {
+        MR_CO_TRY(const std::int32_t first, co_await first_number_of(client, stream));
+        if (position.offsets.begin()->first.number() < first) co_return Standing::kEarlierStream;
+        co_return fits.error();
+    }
     const std::vector<std::pair<SegmentId, std::int64_t>> places{position.offsets.begin(), position.offsets.end()};
     std::vector<SegmentId> gone;
     const auto look = [&](std::size_t i) -> Task<Result<void>> {
@@ -113,15 +128,8 @@ Task<Result<Standing>> find_saved_position(ClientCore& client, std::string what,
     MR_CO_TRY_VOID(co_await for_each_at_once(client.runtime.executor, places.size(), look));
     if (gone.empty()) co_return Standing::kFits;
 
-    // A recreated stream continues the old one's segment numbers. Fetch its first number only once, because the
-    // position may name thousands of segments.
-    const auto first = co_await client.controller.epoch_segments(stream, StreamEpoch{0});
-    if (!first && !first.error().is(ErrorCode::kNotFound)) co_return first.error();
-    std::int32_t first_number = 0;
-    if (first && !first->empty()) {
-        const auto number = [](const SegmentRange& made) { return made.id.number(); };
-        first_number = number(*std::ranges::min_element(*first, {}, number));
-    }
+    // Fetch this only once, because the position may name thousands of segments.
+    MR_CO_TRY(const std::int32_t first_number, co_await first_number_of(client, stream));
     const std::size_t of_earlier =
         std::erase_if(gone, [=](SegmentId segment) { return segment.number() < first_number; });
     const auto check = [&](std::size_t i) { return check_gone_segment(client, what, stream, gone[i]); };

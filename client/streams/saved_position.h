@@ -22,8 +22,8 @@ enum class Standing : std::uint8_t {
     kEarlierStream,  // from a deleted stream of the same name, so it precedes all events
 };
 
-// Errors begin with `what`. kNotFound: no such stream. kFailedPrecondition: the position lies beyond a segment's end or
-// inside an event, or names a segment that the stream never had.
+// Errors begin with `what`. kNotFound: no such stream. kFailedPrecondition: the position does not fit its history, lies
+// beyond a segment's end or inside an event, or names a segment that the stream never had.
 // The check for an event boundary is exact only near the start of a segment. Further in, it accepts any position
 // followed by bytes that look like whole events; see event_begins_at().
 Task<Result<Standing>> find_saved_position(ClientCore& client, std::string what, Position position);

@@ -7,7 +7,9 @@
 #include <set>
 #include <utility>
 
+#include "client/group/frontier.h"
 #include "client/reader/check_position.h"
+#include "client/streams/histories.h"
 #include "client/streams/saved_position.h"
 #include "client/streams/segment_questions.h"
 #include "client/streams/stream_cut.h"
@@ -348,6 +350,7 @@ Task<Result<std::map<SegmentId, std::int64_t>>> StreamAdmin::checked_cut(std::st
                         what + " belongs to an earlier stream " + stream.to_string() + ", which was deleted"};
     }
     MR_CO_TRY(const auto ranges, co_await ranges_of(position));
+    MR_CO_TRY_VOID(co_await group::check_complete(client_, what, position));
     std::vector<Successor> successors;
     if (!keys_that_wait(ranges).empty()) {
         MR_CO_TRY(successors, co_await successors_of(position));
@@ -373,15 +376,18 @@ Task<Result<void>> StreamAdmin::remove(StreamName stream) {
 
 Task<Result<Position>> StreamAdmin::head(StreamName stream) {
     MR_CO_TRY_VOID(check_stream(stream));
+    MR_CO_TRY(const records::Histories histories, co_await fetch_histories(client_.controller, stream));
     MR_CO_TRY(auto offsets, co_await client_.controller.head(stream));
-    co_return Position{std::move(stream), std::move(offsets)};
+    co_return Position{std::move(stream), std::move(offsets), histories.current()};
 }
 
 Task<Result<Position>> StreamAdmin::position_at(StreamName stream, std::chrono::system_clock::time_point time) {
     MR_CO_TRY_VOID(check_stream(stream));
     const auto unix_ms = std::chrono::floor<std::chrono::milliseconds>(time.time_since_epoch());
+    MR_CO_TRY(const records::Histories histories, co_await fetch_histories(client_.controller, stream));
     MR_CO_TRY(auto offsets, co_await client_.controller.segments_at(stream, unix_ms.count()));
-    co_return Position{std::move(stream), std::move(offsets)};
+    Position position{std::move(stream), std::move(offsets), histories.current()};
+    co_return co_await group::complete_stored(client_, std::move(position));
 }
 
 Task<Result<std::vector<SegmentId>>> StreamAdmin::segments_after_scale(StreamName stream, SegmentId replaced) {
@@ -402,6 +408,7 @@ Task<Result<std::vector<SegmentId>>> StreamAdmin::segments_after_scale(StreamNam
 
 Task<Result<Position>> StreamAdmin::tail(StreamName stream) {
     MR_CO_TRY_VOID(check_stream(stream));
+    MR_CO_TRY(const records::Histories histories, co_await fetch_histories(client_.controller, stream));
     MR_CO_TRY(auto ids, co_await newest_segments(stream));
     MR_CO_TRY(auto infos, co_await segment_infos(stream, ids));
     // During a scale, writers use the successors of a sealed segment before the controller lists them as current.
@@ -414,7 +421,7 @@ Task<Result<Position>> StreamAdmin::tail(StreamName stream) {
             MR_CO_TRY(infos, co_await segment_infos(stream, ids));
         }
     }
-    Position position{std::move(stream), {}};
+    Position position{std::move(stream), {}, histories.current()};
     for (std::size_t i = 0; i < ids.size(); ++i) position.offsets.emplace(ids[i], infos[i].write_offset);
     co_return position;
 }

@@ -7,6 +7,7 @@
 #include "client/group/frontier.h"
 #include "client/reader/check_position.h"
 #include "client/reader/run_cutter.h"
+#include "client/streams/histories.h"
 #include "client/streams/saved_position.h"
 #include "client/streams/segment_questions.h"
 #include "client/streams/stream_admin.h"
@@ -14,7 +15,6 @@
 #include "common/model/stored_attributes.h"
 #include "common/model/topic.h"
 #include "common/runtime/at_once.h"
-#include "common/telemetry/log.h"
 #include "common/wire/records.h"
 #include "server/events/tickets.h"
 
@@ -96,20 +96,23 @@ Task<Result<void>> Cursor::find_start(std::string from) {
     } else if (const auto time = parse_number<std::int64_t>(from); time && *time >= 0) {
         const std::chrono::milliseconds since_1970{std::min(*time, kYear2200Ms)};
         MR_CO_TRY(position_, co_await admin.position_at(stream, std::chrono::system_clock::time_point{since_1970}));
-    } else if (from.starts_with(stream.scope + "/")) {
-        // People edit this form, which has no check, so it gets the slower test.
-        MR_CO_TRY(Position given, Position::parse(from));
-        MR_CO_TRY_VOID(client::check_position("the position", given, stream));
-        if (admit) MR_CO_TRY_VOID(admit(given.offsets.size()));
-        MR_CO_TRY_VOID(co_await client::find_saved_position(client_, "the position", given));
-        const auto found = co_await client::group::find_frontier(client_, stream, given.offsets, {});
-        if (!found && found.error().is(ErrorCode::kInvalidArgument))
-            MR_LOG_WARN("a position lacks a segment, so the reader may skip keys", {"stream", stream.to_string()});
-        position_ = std::move(given);
     } else {
-        auto given = parse_position(from, stream);
+        // People edit the form with the stream's name, so it gets the slower test.
+        const bool is_spelled = from.starts_with(stream.scope + "/");
+        auto given = is_spelled ? Position::parse(from) : parse_position(from, stream);
+        if (!given && is_spelled) co_return given.error();
         if (!given) co_return std::move(given).error().while_doing("from takes head, tail, a time or a position");
+        MR_CO_TRY_VOID(client::check_position("the position", *given, stream));
+        if (admit) MR_CO_TRY_VOID(admit(given->offsets.size()));
+        MR_CO_TRY(const records::Histories histories, co_await client::fetch_histories(client_.controller, stream));
+        if (is_spelled || !client::check_history("the position", histories, *given)) {
+            MR_CO_TRY(const auto standing, co_await client::find_saved_position(client_, "the position", *given));
+            // open() goes on at the head of a stream that was created again.
+            if (standing == client::Standing::kFits)
+                MR_CO_TRY_VOID(co_await client::group::check_complete(client_, "the position", *given));
+        }
         position_ = std::move(*given);
+        position_.history = histories.current();
     }
     co_return ok();
 }

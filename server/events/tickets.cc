@@ -16,6 +16,7 @@ namespace {
 
 // The first byte gives the kind of a ticket and its version.
 constexpr std::uint8_t kPositionV1 = 0x01;
+constexpr std::uint8_t kPositionV2 = 0x02;  // begins with the history
 constexpr std::uint8_t kWriterV1 = 0x81;
 constexpr std::size_t kTicketCheckBytes = 4;
 
@@ -39,7 +40,8 @@ std::optional<std::string> opened_ticket(std::string_view text, std::uint8_t ver
 
 Result<std::string> position_text(const Position& position) {
     ByteBuffer bytes;
-    bytes.push_back(std::byte{kPositionV1});
+    bytes.push_back(std::byte{position.history == 0 ? kPositionV1 : kPositionV2});
+    if (position.history != 0) BigEndianWriter{bytes}.u32(position.history);
     std::int64_t previous = 0;
     for (const auto& [segment, offset] : position.offsets) {
         append_varint(bytes, static_cast<std::uint64_t>(segment.value - previous));
@@ -57,9 +59,16 @@ Result<Position> parse_position(std::string_view text, const StreamName& stream)
         return Error{ErrorCode::kInvalidArgument, "this is not a position in stream " + stream.to_string() +
                                                       ": it is damaged, or belongs to another stream"};
     };
-    const std::optional<std::string> body = opened_ticket(text, kPositionV1, stream.to_string());
-    if (!body || text.size() > kPositionBytesMax) return wrong();
     Position position{stream, {}};
+    std::optional<std::string> body = opened_ticket(text, kPositionV2, stream.to_string());
+    if (body) {
+        position.history = BigEndianReader{as_bytes(*body)}.u32();
+        if (position.history == 0) return wrong();
+        body->erase(0, sizeof position.history);
+    } else {
+        body = opened_ticket(text, kPositionV1, stream.to_string());
+    }
+    if (!body || body->empty() || text.size() > kPositionBytesMax) return wrong();
     std::int64_t segment = 0;
     for (std::string_view rest = *body; !rest.empty();) {
         const std::int64_t step = take_shortest_varint(rest);
