@@ -129,27 +129,19 @@ TEST_F(Growth, ShowsBothEpochsWhileTheSealsRun) {
     }
 }
 
-TEST_F(Growth, IsForgottenOnceTheHeadHasPassedIt) {
+TEST_F(Growth, NeedsRoomForItsEndsOrAGrowthThatTheHeadHasPassed) {
     make(1);
     grow(2);
-    grow(3);
-    EXPECT_EQ(topic().growths_size(), 2);
     write_to_open_segments(cluster_);
+    const auto plan = [this] {
+        store::StoredStream stream{*cluster_.record(name_), {}, {}};
+        stream.record.mutable_topic()->mutable_growths(0)->mutable_ends()->Resize(32'767, 0);
+        return store::plan_more_partitions(name_, stream, 3, {}, true);
+    };
+    EXPECT_THAT(plan().error().detail(), testing::HasSubstr("too often"));
     truncate_to_tail(cluster_, name_);
-    EXPECT_EQ(cluster_.segments.segments.size(), 3u) << "the barriers are deleted";
-    grow(4);
-    ASSERT_EQ(topic().growths_size(), 1);
-    EXPECT_EQ(topic().growths(0).ends_size(), 3);
-}
-
-TEST_F(Growth, IsRefusedIfTheRecordHasNoRoomForItsEnds) {
-    make(2);
-    store::StoredStream stream{*cluster_.record(name_), {}, {}};
-    records::GrowthRecord& earlier = *stream.record.mutable_topic()->add_growths();
-    earlier.set_epoch(2);
-    earlier.mutable_ends()->Resize(32'767, 0);
-    EXPECT_THAT(store::plan_more_partitions(name_, stream, 3, {}, true).error().detail(),
-                testing::HasSubstr("too often"));
+    EXPECT_EQ(cluster_.segments.segments.size(), 2u) << "the barrier is deleted too";
+    EXPECT_EQ(plan().value().partitioning().topic().growths_size(), 1);
 }
 
 TEST_F(Growth, StoresNothingThatAnOlderNodeWouldDrop) {

@@ -67,13 +67,17 @@ stream::ScaleRequest merges_before(const records::StreamRecord& record, const st
     return request;
 }
 
-// Adds the growth whose partitions begin in `epoch`, and drops those that no reader can reach.
+// Adds the growth whose partitions begin in `epoch`. To make room, it drops those that the head has passed. They stay
+// until then, because a worker may still hold one of their deleted records.
 Result<void> note_growth(records::TopicRecord& topic, const records::StreamRecord& was, StreamEpoch epoch) {
     const std::vector<SegmentId> head = to_ids(was.head().segments());
     const std::int32_t reached = head.empty() ? 0 : std::ranges::min(head).epoch().number();
+    auto& growths = *topic.mutable_growths();
     int ends = was.topic().partitions_size();
-    for (const records::GrowthRecord& one : std::exchange(*topic.mutable_growths(), {})) {
-        if (std::cmp_greater(one.epoch(), reached)) ends += (*topic.add_growths() = one).ends_size();
+    for (const records::GrowthRecord& one : growths) ends += one.ends_size();
+    while (ends > kGrowthEndsMax && std::cmp_less_equal(growths[0].epoch(), reached)) {
+        ends -= growths[0].ends_size();
+        growths.erase(growths.begin());
     }
     if (ends > kGrowthEndsMax) {
         return cannot_partition("topic '" + topic.name() +

@@ -245,7 +245,7 @@ class RecordTest(JavaTest):
     @tiers.second
     def test_a_kafka_producer_with_our_partitioner_agrees_on_each_key(self):
         self.step("millrace scope create kafka")
-        self.step("millrace stream create kafka/both_ports --partitions 3")
+        self.step("millrace stream create kafka/both_ports --partitions 3 --hash millrace")
         # The ranges are now uneven, and no longer in the order of their partitions.
         self.step("millrace stream update kafka/both.ports --partitions 5 --yes")
         classpath = f"{self.directory}:{CLASSPATH}:{installed('kafka-java/lib')}/*"

@@ -58,7 +58,7 @@ class AccountTest(AccountCase):
     @tiers.first
     def test_a_dry_run_lists_what_the_finish_copies(self) -> None:
         self.source.create("orders", 1, {"retention.ms": "86400000"})
-        self.at_source("stream", "create", "kafka/ours", "--partitions", "1")
+        self.at_source("stream", "create", "kafka/ours", "--partitions", "1", "--hash", "millrace")
         self.source.write("orders", numbered(range(10)))
         self.source.commit("counts", "orders", [7])
         join_group(self.source.brokers, b"counts", b"streams")

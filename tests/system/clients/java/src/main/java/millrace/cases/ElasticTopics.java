@@ -41,7 +41,7 @@ final class ElasticTopics implements Case {
     }
 
     private void scale() throws Exception {
-        cpp.millrace("stream", "create", cluster.scope + "/scaled", "--partitions", "2");
+        cpp.millrace("stream", "create", cluster.scope + "/scaled", "--partitions", "2", "--hash", "millrace");
         Flow flow = new Flow(Stream.of(cluster.scope, "scaled"));
         flow.run(() -> {
             flow.phase(() -> flow.scaleUnderATransaction(6));
