@@ -18,6 +18,7 @@
 #   bookmarks       programs that copy a stream exactly once, alone and in a group, while they and the servers crash
 #   merges          merges of segments among truncations, tiering and crashes
 #   tables          table segments through crashes and takeovers, checked for linearizability
+#   table-clients   updates of tables take effect once, although replies are lost and requests arrive late
 #   topics          a partition among truncations, cleanings and crashes, compared with a plain list
 #   elastic         the same with scales and transactions, and a replay of the whole log
 #   mixed           a server whose topic uses its features in random combinations
@@ -34,7 +35,7 @@
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-workloads=(log container owners ledgers bookies own-bookie endtoend cluster kafka timelines losses old-logs past groups bookmarks merges tables topics elastic mixed windows queues transactions history mirror tls ledger)
+workloads=(log container owners ledgers bookies own-bookie endtoend cluster kafka timelines losses old-logs past groups bookmarks merges tables table-clients topics elastic mixed windows queues transactions history mirror tls ledger)
 [[ ${1:-} != --list ]] || { say "${workloads[*]}" && exit; }
 count=${1:-2000}
 [[ $count =~ ^[1-9][0-9]*$ ]] || die "seeds.sh: '$count' is not a number of seeds."
@@ -52,6 +53,7 @@ declare -A known=([log]=segmentstore/log/millrace_log_sim_test
     [bookmarks]=tests/endtoend/groups/millrace_sim_bookmarks_test
     [merges]=segmentstore/container/millrace_container_merges_test
     [tables]=segmentstore/tables/millrace_table_segments_test
+    [table-clients]=tests/endtoend/sim/millrace_sim_tables_test
     [topics]=segmentstore/topics/millrace_topics_test
     [elastic]=segmentstore/topics/millrace_elastic_topics_test
     [mixed]=server/kafka/millrace_mixed_features_test

@@ -81,6 +81,14 @@ TEST_F(TableClient, RefusesBadBatchesAndCarriesTheLargestOnes) {
     const auto found = scanned({});
     ASSERT_EQ(found.size(), 8u);
     EXPECT_TRUE(found.back().second == largest);
+    // These gets wait together, and their values exceed one reply.
+    int whole = 0;
+    table_->get_async({"k"}, [&](const auto&) {
+        for (int i = 0; i < 20; ++i)
+            table_->get_async({"k", "0"}, [&](const auto& entry) { whole += entry && (*entry)->value == largest; });
+    });
+    table_->wait().value();
+    EXPECT_EQ(whole, 20);
 }
 
 TEST_F(TableClient, ScansAgreeWithASortedMap) {
@@ -115,25 +123,20 @@ TEST_F(TableClient, ScansAgreeWithASortedMap) {
 TEST_F(TableClient, ConcurrentIncrementsSurviveARestart) {
     constexpr int kRounds = 40;
     table_->put({"n"}, "0").value();
-    // Returns the number of increments with an unknown outcome.
     const auto increment = [this](bool restarts) {
-        int unknown = 0;
         for (int done = 0; done < kRounds;) {
             const TableEntry entry = *table_->get({"n"}).value();
             const auto put = table_->put({"n"}, std::to_string(std::stoi(entry.value) + 1), entry.version);
-            if (!put && put.error().fate() == Fate::kUnknown) ++unknown;
             if (put && ++done == 3 && restarts) {
                 cluster_.stop();
                 cluster_.start();
             }
         }
-        return unknown;
     };
     auto other = std::async(std::launch::async, increment, false);
-    int unknown = increment(true);
-    unknown += other.get();
-    EXPECT_GE(std::stoi(value_of({"n"})), 2 * kRounds);
-    EXPECT_LE(std::stoi(value_of({"n"})), 2 * kRounds + unknown);
+    increment(true);
+    other.get();
+    EXPECT_EQ(std::stoi(value_of({"n"})), 2 * kRounds);
 }
 
 TEST_F(TableClient, AnUpdateThatWasNeverSentIsKnownToHaveFailed) {
