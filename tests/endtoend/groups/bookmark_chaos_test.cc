@@ -7,6 +7,8 @@
 #include <gtest/gtest.h>
 
 #include "common/telemetry/log.h"
+#include "proto/controller/bookmark_calls.h"
+#include "proto/records/bookmarks.pb.h"
 #include "tests/endtoend/groups/bookmark_world.h"
 #include "tests/sim/scoped_mutant.h"
 #include "tests/sim/seeded_test.h"
@@ -172,33 +174,85 @@ TEST(BookmarkGroups, AResetOutdatesTheBookmarkOfADeadReader) {
     EXPECT_EQ(test.must(client::list_bookmarks(test.operator_process.core, "s")).size(), 1U);
 }
 
-TEST(BookmarkGroups, EachReaderWarnsOnceOfAReaderWithoutABookmark) {
+TEST(BookmarkGroups, AMarkedGroupRefusesAReaderWithoutABookmark) {
     BookmarkWorld test{1, false};
-    test.must(test.groups.create(kGroup, {.streams = {{kFirst}}}));
-    int warnings = 0;
-    log_line::set_level(log_line::Level::kWarn);
-    log_line::set_log_observer([&warnings](log_line::Level, std::string_view line) {
-        if (line.find("has no bookmark") == line.npos) return;
-        EXPECT_NE(line.find("group=s/g reader=plain"), line.npos) << line;
-        ++warnings;
-    });
-    const auto new_warnings = [&] {
-        test.world.run_for(20s);
-        return std::exchange(warnings, 0);
+    const GroupConfig config{.streams = {{kFirst}}};
+    test.must(test.groups.create(kGroup, config));
+    const auto admits_plain_reader = [&test] {
+        const auto member = test.run(client::group::Member::join(test.operator_process.core, kGroup, {}));
+        if (member) test.must((*member)->leave());
+        EXPECT_TRUE(member || member.error().is(ErrorCode::kFailedPrecondition));
+        EXPECT_EQ(test.must(test.groups.describe(kGroup)).marked, !member);
+        return member.ok();
     };
-    GroupApp& plain = test.start_reader({.name = "plain"});
-    EXPECT_EQ(new_warnings(), 0) << "nobody has a bookmark";
-    GroupApp& first = test.start_in_group({});
-    EXPECT_EQ(new_warnings(), 2);
-    test.leave(plain);
-    GroupApp& second = test.start_in_group({.name = "plain"});
-    EXPECT_EQ(new_warnings(), 0) << "all have one";
-    test.kill_program(first);
-    EXPECT_EQ(new_warnings(), 0) << "a takeover";
-    test.kill_program(second);
-    test.start_reader({.name = "plain"});
-    EXPECT_EQ(new_warnings(), 1) << "the marker belongs to an earlier reader of that name";
-    log_line::set_log_observer({});
+    GroupApp& earlier = test.start_reader({});
+    test.world.run_for(5s);
+    GroupApp& program = test.start_in_group({});
+    test.world.run_for(5s);
+    EXPECT_FALSE(admits_plain_reader());
+    EXPECT_FALSE(earlier.error) << "a reader that was there first may stay";
+    EXPECT_EQ(test.run(test.groups.recover_readers(kGroup, true)).error().code(), ErrorCode::kFailedPrecondition);
+    test.leave(earlier);
+    test.leave(program);
+    EXPECT_FALSE(admits_plain_reader()) << "the mark outlasts its readers";
+    test.must(test.groups.reset(kGroup, config));
+    EXPECT_FALSE(admits_plain_reader()) << "and a reset";
+    test.must(test.groups.recover_readers(kGroup, true));
+    EXPECT_TRUE(admits_plain_reader());
+}
+
+TEST(BookmarkGroups, AnOperatorRecoversTheLastCommitOfADeadReader) {
+    for (const bool unmarks : {false, true}) {
+        BookmarkWorld test{1, false};
+        test.must(test.groups.create(kGroup, {.streams = {{kFirst}}}));
+        GroupApp& dead = test.start_in_group({.name = "dead"});
+        test.world.run_for(5s);
+        test.must(test.write(kFirst, 10));
+        // The reader dies between its commit and the record that would store its offsets.
+        ASSERT_TRUE(test.world.run_until([&] { return test.is_committing(dead); }, 1min));
+        test.world.run_until([&] { return !test.is_committing(dead); }, 1min);
+        test.kill_program(dead);
+        test.world.run_for(5s);
+        ASSERT_EQ(test.must(payloads_of(test.operator_process.core, kOutputs[0])).size(), 10U);
+        ASSERT_GT(test.must(test.groups.describe(kGroup)).unread_bytes, 0);
+
+        EXPECT_EQ(test.run(test.groups.recover_readers(kGroup, unmarks)).error().code(),
+                  ErrorCode::kFailedPrecondition);
+        test.must(test.groups.reader_offline(kGroup, "dead"));
+        test.must(test.groups.recover_readers(kGroup, unmarks));
+        const GroupDescription group = test.must(test.groups.describe(kGroup));
+        EXPECT_EQ(group.unread_bytes, 0);
+        EXPECT_EQ(group.marked, !unmarks);
+        EXPECT_TRUE(group.readers.empty());
+        if (unmarks) EXPECT_TRUE(test.must(client::list_bookmarks(test.operator_process.core, "s")).empty());
+    }
+}
+
+TEST(BookmarkMarks, OnlyTheSameMarkOrAnUnmarkOpensTheBookmark) {
+    BookmarkWorld test{1, false};
+    client::ClientCore& core = test.operator_process.core;
+    const auto open = [&](const std::string& mark, std::uint64_t unmarks = 0) {
+        records::BookmarkRequest request;
+        request.set_scope(kBookmark.scope);
+        request.set_name(kBookmark.bookmark);
+        request.set_request(test.world.random().next());
+        request.set_mark(mark);
+        request.set_unmarks(unmarks);
+        return test
+            .run(core.controller.controllers().call(std::string{proto::kOpenBookmarkMethod},
+                                                    request.SerializeAsString(), core.controller.normally()))
+            .ok();
+    };
+    ASSERT_TRUE(open("job"));
+    EXPECT_FALSE(open("another job"));
+    EXPECT_EQ(test.run(client::BookmarkCore::open(core, kBookmark)).error().code(), ErrorCode::kFailedPrecondition);
+    EXPECT_FALSE(open("", 1)) << "an unmark that has seen another state";
+    EXPECT_TRUE(open("job"));
+    EXPECT_TRUE(test.must(client::describe_bookmark(core, kBookmark)).marked);
+    test.must(client::unmark_bookmark(core, kBookmark));
+    const auto bookmark = test.must(client::BookmarkCore::open(core, kBookmark));
+    test.must(client::unmark_bookmark(core, kBookmark));
+    EXPECT_TRUE(test.run(bookmark->commit({}, {})).ok()) << "without a mark, an unmark fences nobody";
 }
 
 std::string first_symptom(const char* mistake, bool in_group) {
