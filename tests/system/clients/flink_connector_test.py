@@ -208,6 +208,39 @@ class SinkTest(FlinkCase):
         self.assertEqual(lines.read(), [])
         lines.check(self.start(lines, restore), counted=False)
 
+    def test_a_restore_aborts_the_transactions_after_its_savepoint(self):
+        lines = self.lines()
+        job, restore = self.prepare(lines, {"parallelism.default": 1, "no-shuffle": True})
+        lines.write(50)
+        job.wait_for(lambda: job.metric("in.numRecordsIn") == 150, "the events")
+        # This one hands a second transaction to Flink, so the cancellation must leave it open.
+        job.savepoint()
+        job.cancel()
+        copy = f"{lines.scope}/copy"
+        lines.cli("stream", "create", copy)
+        self.start(lines, restore | {"to": copy}).wait_for(lambda: lines.cli("read", copy), "the copy's output")
+        self.assertEqual(self.transactions(lines, "aborted"), [])
+        lines.check(self.start(lines, restore | {"parallelism.default": 2}), counted=False)
+        wait_for(lambda: len(self.transactions(lines, "aborted")) == 1, "the abort of the second transaction")
+
+    def test_a_restart_before_the_first_checkpoint_aborts_the_prepared_transactions(self):
+        lines = self.lines()
+        # A restart does not use a savepoint, so its transaction belongs to no checkpoint.
+        failure = RESTARTS | {"fail-at": 100, "fail-after-checkpoints": 0}
+        job, _ = self.prepare(lines, failure | {"parallelism.default": 1, "no-shuffle": True})
+        lines.write(1)
+        job.wait_for(lambda: job.failures() and job.metric("in.numRecordsIn") == 101, "the restart")
+        job.checkpoint()
+        lines.check(job, counted=False)
+        # An id ends with the transaction's number.
+        wait_for(lambda: any(one.endswith("00000000") for one in self.transactions(lines, "aborted")), "the abort")
+
+    def test_the_default_lease_gives_way_to_the_limit_of_the_server(self):
+        self.controller = self.server("--transaction-lease-max-seconds", "10m").controller
+        lines = self.lines()
+        lines.write(100)
+        lines.check(self.start(lines))
+
     def test_a_job_without_checkpoints_says_that_it_commits_only_at_its_end(self):
         lines = self.lines()
         lines.write(10)
@@ -271,7 +304,8 @@ class ReleasedTest(FlinkCase):
     @tiers.first
     def test_the_options_stay(self):
         now = set(shared["flink"].ask("options", {}))
-        released = set(interface("flink-options.txt").splitlines())
+        corrected = {one["released"]: one["now"] for one in json.loads(interface("corrected.json")).values()}
+        released = {corrected.get(fact, fact) for fact in interface("flink-options.txt").splitlines()}
         # An option may become optional, but not required.
         self.assertEqual({fact for fact in released - now if not fact.endswith(" is required")}, set())
         self.assertEqual({fact for fact in now - released if fact.endswith(" is required")}, set())

@@ -117,7 +117,7 @@ class InterfaceTest(SystemTest):
         corrected = json.loads(interface("corrected.json"))
         for what, correction in corrected.items():
             self.assertGreater(len(correction.pop("reason")), 20, f"{what}: why was it corrected?")
-        corrected = {what: one for what, one in corrected.items() if not what.startswith("client_surface.cc")}
+        corrected = {what: one for what, one in corrected.items() if ": " not in what}
         self.assertEqual(changed, corrected, "defaults changed; a correction needs a reason in corrected.json")
 
     def test_every_value_that_a_setting_took(self):

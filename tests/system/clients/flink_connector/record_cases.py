@@ -3,9 +3,8 @@
 
 import json
 
-from lib import tiers
 from lib.flink import Job, Refused
-from lib.flink_case import INTERVAL, NO_PERIODIC, FlinkCase, shared, with_clause
+from lib.flink_case import INTERVAL, NO_PERIODIC, RESTORE, FlinkCase, shared, with_clause
 from lib.harness import wait_for
 from lib.kafka import kcat
 
@@ -123,11 +122,13 @@ class BookmarkTest(TableCase):
         job = self.run_query(lines, "'old'", hints)
         job.wait_for(lambda: len(lines.read()) == len(lines.written), "the output")
         job.cancel()
+        self.assertIn("is marked by a Flink job", self.run_query(lines, "'early'", hints).failure())
+        lines.cli("bookmark", "unmark", f"{lines.scope}/query")
 
         # Only the savepoint can move the bookmark now. The stream scales before and after it.
         job = self.run_query(lines, "'old'", hints, NO_PERIODIC | {"parallelism.default": 1})
         self.write_through_scales(lines, 1, 4)
-        job.wait_for(lambda: job.metric(".numRecordsIn"), "the first new event", pause_s=0.5)
+        job.wait_for(lambda: job.metric("Writer.numRecordsIn"), "the first new event", pause_s=0.5)
         job.savepoint(stop=True)
         job.finish()
         old = wait_for(lambda: len(lines.read()) > 400 and len(lines.read()), "the savepoint's output")
@@ -146,20 +147,25 @@ class BookmarkTest(TableCase):
         self.run_query(lines, "'late'", {"scan.start": f"bookmark:{lines.scope}/query"}).finish()
         self.assertEqual(len(lines.read()), len(lines.written))
 
-    @tiers.night
-    def test_the_last_job_to_start_has_the_bookmark(self):
+    def test_only_a_restored_job_gets_a_marked_bookmark(self):
         lines = self.lines()
-        first = self.start(lines, {"scan.bookmark": "shared"})
+        options = {"scan.bookmark": "shared", "scan.start": "bookmark:shared"}
+
+        def is_marked():
+            return json.loads(lines.cli("bookmark", "describe", f"{lines.scope}/shared", "--output", "json"))["marked"]
+
+        first = self.start(lines, options)
         lines.write(100)
         lines.check(first)
-        copy = {"to": f"{lines.scope}/copy", "scan.end": "latest", "no-shuffle": "yes"}
-        lines.cli("stream", "create", copy["to"])
-        self.start(lines, copy | {"scan.bookmark": "shared"}).finish()
-        later = lines.write(100)
-        lines.check(first)
+        self.assertIn("is marked by a Flink job", self.start(lines, options).failure())
+        savepoint = first.savepoint()
         first.cancel()
-        self.start(lines, copy | {"scan.start": "bookmark:shared"}).finish()
-        self.assertEqual(lines.cli("read", copy["to"]).splitlines()[100:], later)
+        self.assertTrue(is_marked())
+        restored = self.start(lines, options | {RESTORE: savepoint})
+        lines.write(100)
+        lines.check(restored)
+        restored.savepoint(stop=True)
+        wait_for(lambda: not is_marked(), "the end of the mark")
 
     def test_bounded_runs_read_each_event_once(self):
         lines = self.lines(2)

@@ -215,6 +215,29 @@ final class BookmarkCases {
         GroupReader plain = client.groups().join(group, new GroupReader.Options().name("plain"));
         new Copier("copier").close();
         plain.close();
+        refused(Code.FAILED_PRECONDITION, () -> client.groups().join(group, new GroupReader.Options()));
+        client.groups().reset(group, client.groups().config(group));
+        refused(Code.FAILED_PRECONDITION, () -> client.groups().join(group, new GroupReader.Options()));
+    }
+
+    void marks() {
+        client.bookmarks()
+                .open(name, "job")
+                .commit(List.of(), List.of(client.streams().tail(in)));
+        refused(Code.FAILED_PRECONDITION, () -> client.bookmarks().open(name));
+        refused(Code.FAILED_PRECONDITION, () -> client.bookmarks().open(name, "another job"));
+        client.bookmarks().open(name, "job").unmark();
+        equal(List.of(client.streams().tail(in)), client.bookmarks().open(name).positions());
+
+        Transaction kept = client.beginTransaction(out, LEASE, 7);
+        Transaction later = client.beginTransaction(out, LEASE, 7);
+        Transaction foreign = client.beginTransaction(out, LEASE, 8);
+        equal(1, client.abortTransactions(out, 7, kept.id()));
+        equal(
+                List.of(true, false, true),
+                List.of(kept, later, foreign).stream()
+                        .map(one -> one.status() == Transaction.Status.OPEN)
+                        .toList());
     }
 
     /** A reader dies between its commit and the record that stores its offsets, so only its bookmark has them. */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.millrace;
 
+import com.google.protobuf.ByteString;
 import io.millrace.MillraceException.Code;
 import io.millrace.proto.Marks;
 import java.util.Collection;
@@ -22,13 +23,15 @@ public final class Bookmark {
     private @Nullable Commit failed;
 
     private boolean inDoubt;
+    private ByteString mark;
 
     private record Commit(List<Transaction> transactions, List<Position> positions) {}
 
-    Bookmark(BookmarkCalls calls, BookmarkName name) {
+    Bookmark(BookmarkCalls calls, BookmarkName name, String mark) {
         this.calls = calls;
         this.name = name;
-        Marks.BookmarkReply reply = calls.open(BookmarkCalls.request(name.scope(), name.bookmark()));
+        this.mark = ByteString.copyFromUtf8(mark);
+        Marks.BookmarkReply reply = calls.open(request());
         if (!BookmarkCalls.isOk(reply)) throw BookmarkCalls.refusal(reply, "cannot open bookmark " + name);
         version = reply.getVersion();
         positions = BookmarkCalls.positions(reply.getPositionsList());
@@ -62,7 +65,7 @@ public final class Bookmark {
         Commit commit = new Commit(List.copyOf(transactions), List.copyOf(newPositions));
         if (failed != null && !failed.equals(commit)) throw refusal("can only repeat its failed commit");
         failed = commit;
-        Marks.BookmarkRequest.Builder request = BookmarkCalls.request(name.scope(), name.bookmark());
+        Marks.BookmarkRequest.Builder request = request();
         Marks.BookmarkReply reply;
         try {
             reply = calls.decide(
@@ -77,6 +80,16 @@ public final class Bookmark {
         failed = null;
         inDoubt = false;
         positions = commit.positions;
+    }
+
+    /** Clears the mark with a commit of the same positions, so that any program may open the bookmark. */
+    public synchronized void unmark() {
+        mark = ByteString.EMPTY;
+        commit(List.of(), positions);
+    }
+
+    private Marks.BookmarkRequest.Builder request() {
+        return BookmarkCalls.request(name.scope(), name.bookmark()).setMark(mark);
     }
 
     private MillraceException refusal(String fact) {

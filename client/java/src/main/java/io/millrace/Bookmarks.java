@@ -22,10 +22,18 @@ public final class Bookmarks {
 
     /**
      * Opens a bookmark, and creates it if necessary. This completes its last commit, and fences every earlier instance
-     * of the program, which can commit nothing more.
+     * of the program, which can commit nothing more. Throws FAILED_PRECONDITION if the bookmark is marked.
      */
     public Bookmark open(BookmarkName name) {
-        return new Bookmark(calls, name);
+        return open(name, "");
+    }
+
+    /**
+     * Like {@link #open(BookmarkName)}, for a program whose output commits after its bookmark, as that of a Flink job.
+     * Until {@link Bookmark#unmark}, the bookmark opens only with the same mark.
+     */
+    public Bookmark open(BookmarkName name, String mark) {
+        return new Bookmark(calls, name, mark);
     }
 
     /** Returns a bookmark's positions, and fences nobody. Throws NOT_FOUND if it does not exist. */

@@ -5,6 +5,7 @@ import java.time.Duration;
 import java.util.List;
 import java.util.UUID;
 import java.util.concurrent.atomic.AtomicBoolean;
+import org.jspecify.annotations.Nullable;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import org.slf4j.helpers.NOPLogger;
@@ -103,7 +104,23 @@ public final class MillraceClient implements AutoCloseable {
      * limit, which is a day by default.
      */
     public Transaction beginTransaction(StreamName stream, Duration lease) {
-        return Transaction.begin(core, stream, lease);
+        return beginTransaction(stream, lease, 0);
+    }
+
+    /** Begins a transaction that {@link #abortTransactions} finds by this tag, unless it is 0. */
+    public Transaction beginTransaction(StreamName stream, Duration lease, long tag) {
+        return Transaction.begin(core, stream, lease, tag);
+    }
+
+    /**
+     * Aborts the open transactions with this tag that began after the given one, or all of them for null. Returns their
+     * number. A stream keeps the tags of 2,000 open transactions.
+     */
+    public int abortTransactions(StreamName stream, long tag, @Nullable UUID after) {
+        TransactionCalls calls = new TransactionCalls(core, stream);
+        List<UUID> open = core.loop.await(() -> calls.list(tag, after));
+        open.forEach(id -> core.loop.await(() -> calls.decide("abortTransaction", id)));
+        return open.size();
     }
 
     /**

@@ -54,9 +54,9 @@ public final class Transaction implements AutoCloseable {
         events = new EventWriter(writer);
     }
 
-    static Transaction begin(Core core, StreamName stream, Duration lease) {
+    static Transaction begin(Core core, StreamName stream, Duration lease, long tag) {
         checkLease(lease);
-        Transaction begun = core.loop.await(() -> TransactionBatches.of(core, stream, lease)
+        Transaction begun = core.loop.await(() -> TransactionBatches.of(core, stream, lease, tag)
                 .begin()
                 .thenCompose(created -> ofOpen(core, stream, created.id(), lease, created.parents())));
         core.loop.execute(() -> begun.pingAfter(lease.dividedBy(4)));
@@ -124,7 +124,7 @@ public final class Transaction implements AutoCloseable {
         try {
             finishWriting();
             loop.await(() ->
-                    TransactionBatches.of(writer.core, writer.stream, lease).commit(id));
+                    TransactionBatches.of(writer.core, writer.stream, lease, 0).commit(id));
         } catch (MillraceException failure) {
             if (flushed && failure.mayHaveTakenEffect()) commitInDoubt = true;
             resolve(failure);

@@ -20,7 +20,7 @@ final class TransactionBatches {
     /** The server's limit. */
     private static final int PER_CALL = 64;
 
-    record Key(StreamName stream, Duration lease) {}
+    record Key(StreamName stream, Duration lease, long tag) {}
 
     record Begun(UUID id, List<Segment> parents) {}
 
@@ -41,8 +41,8 @@ final class TransactionBatches {
         commits = new Batcher<>(core.loop, PER_CALL, this::commitAll);
     }
 
-    static TransactionBatches of(Core core, StreamName stream, Duration lease) {
-        return core.transactions.computeIfAbsent(new Key(stream, lease), key -> new TransactionBatches(core, key));
+    static TransactionBatches of(Core core, StreamName stream, Duration lease, long tag) {
+        return core.transactions.computeIfAbsent(new Key(stream, lease, tag), key -> new TransactionBatches(core, key));
     }
 
     CompletableFuture<Begun> begin() {
@@ -86,6 +86,7 @@ final class TransactionBatches {
                 .setScope(key.stream().scope())
                 .setStream(key.stream().stream())
                 .setLeaseMs(key.lease().toMillis())
+                .setTag(key.tag())
                 .setCount(count);
         if (!known.parents().isEmpty()) request.setKnown(known.id().getMostSignificantBits());
         return controllers.call(

@@ -3,10 +3,14 @@ package io.millrace;
 
 import com.google.protobuf.MessageLite;
 import io.millrace.MillraceException.Code;
+import io.millrace.proto.Batches;
 import io.millrace.proto.Pb;
 import java.time.Duration;
+import java.util.List;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
+import java.util.stream.IntStream;
+import org.jspecify.annotations.Nullable;
 
 /** The controller's calls for the transactions of one stream. */
 final class TransactionCalls {
@@ -81,6 +85,24 @@ final class TransactionCalls {
                     case UNKNOWN, UNRECOGNIZED -> throw unknown(id);
                     default -> Transaction.Status.valueOf(reply.getState().name());
                 });
+    }
+
+    CompletableFuture<List<UUID>> list(long tag, @Nullable UUID after) {
+        Batches.ListTransactionsRequest.Builder request = Batches.ListTransactionsRequest.newBuilder()
+                .setScope(stream.scope())
+                .setStream(stream.stream())
+                .setTag(tag);
+        if (after != null) {
+            request.setAfterHigh(after.getMostSignificantBits()).setAfterLow(after.getLeastSignificantBits());
+        }
+        return controllers.call(
+                "/millrace.Cluster/listTransactions",
+                request.build(),
+                Batches.ListTransactionsReply.parser(),
+                controllers.normally,
+                reply -> IntStream.range(0, Math.min(reply.getHighCount(), reply.getLowCount()))
+                        .mapToObj(i -> new UUID(reply.getHigh(i), reply.getLow(i)))
+                        .toList());
     }
 
     private Pb.TxnRequest.Builder request(UUID id) {

@@ -5,6 +5,7 @@ import io.millrace.flink.MillraceOptions.Checkpoints;
 import java.lang.reflect.Field;
 import org.apache.flink.api.connector.source.SplitEnumeratorContext;
 import org.apache.flink.runtime.checkpoint.CheckpointCoordinator;
+import org.apache.flink.runtime.checkpoint.CheckpointProperties;
 import org.apache.flink.runtime.operators.coordination.OperatorCoordinator;
 import org.apache.flink.runtime.source.coordinator.SourceCoordinatorContext;
 import org.jspecify.annotations.Nullable;
@@ -28,7 +29,7 @@ record Checkpointing(
             CheckpointCoordinator coordinator = job.getCheckpointCoordinator();
             if (coordinator == null) return new Checkpointing(Checkpoints.BATCH, isWrapped, null);
             if (!coordinator.isPeriodicCheckpointingConfigured()) {
-                return new Checkpointing(Checkpoints.NONE, isWrapped, null);
+                return new Checkpointing(Checkpoints.NONE, isWrapped, coordinator);
             }
             boolean isUnaligned = (Boolean) field(coordinator, "unalignedCheckpointsEnabled");
             return new Checkpointing(isUnaligned ? Checkpoints.UNALIGNED : Checkpoints.ALIGNED, isWrapped, coordinator);
@@ -49,8 +50,20 @@ record Checkpointing(
      * job's minimum pause, and cannot follow a stop with a savepoint.
      */
     void hasten() {
-        if (coordinator != null && coordinator.getNumberOfPendingCheckpoints() == 0 && !coordinator.isTriggering()) {
+        if (coordinator == null || mode == Checkpoints.NONE) return;
+        if (coordinator.getNumberOfPendingCheckpoints() == 0 && !coordinator.isTriggering()) {
             coordinator.triggerCheckpoint(true);
+        }
+    }
+
+    /** Returns whether this pending checkpoint is a savepoint after which the job stops. In doubt, it is not. */
+    boolean stopsJob(long checkpoint) {
+        Object pending =
+                coordinator == null ? null : coordinator.getPendingCheckpoints().get(checkpoint);
+        try {
+            return pending != null && ((CheckpointProperties) field(pending, "props")).isSynchronous();
+        } catch (ReflectiveOperationException unknown) {
+            return false;
         }
     }
 

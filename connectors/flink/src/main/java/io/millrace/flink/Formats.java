@@ -25,8 +25,9 @@ final class Formats {
                 write(out, state.waiting());
                 write(out, state.assigned());
                 write(out, state.ends());
+                if (!state.mark().isEmpty()) write(out, state.mark());
             },
-            in -> new Planner.State(text(in), splits(in), splits(in), splits(in)));
+            in -> new Planner.State(text(in), splits(in), splits(in), splits(in), in.hasRemaining() ? text(in) : ""));
 
     static final SimpleVersionedSerializer<TransactionCommitter.Prepared> TRANSACTION = new Checked<>(
             (out, prepared) -> {
@@ -36,6 +37,16 @@ final class Formats {
                 out.writeLong(prepared.events());
             },
             in -> new TransactionCommitter.Prepared(text(in), new UUID(in.getLong(), in.getLong()), in.getLong()));
+
+    static final SimpleVersionedSerializer<Attempt> WRITER = new Checked<>(
+            (out, attempt) -> {
+                write(out, attempt.stream());
+                out.writeLong(attempt.tag());
+                if (attempt.prepared() == null) return;
+                out.writeLong(attempt.prepared().getMostSignificantBits());
+                out.writeLong(attempt.prepared().getLeastSignificantBits());
+            },
+            in -> new Attempt(text(in), in.getLong(), in.hasRemaining() ? new UUID(in.getLong(), in.getLong()) : null));
 
     private Formats() {}
 

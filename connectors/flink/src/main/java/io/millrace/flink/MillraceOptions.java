@@ -104,7 +104,7 @@ public final class MillraceOptions {
             .withDescription("at-least-once or exactly-once");
     public static final ConfigOption<Duration> LEASE = ConfigOptions.key("sink.transaction-lease")
             .durationType()
-            .defaultValue(Duration.ofMinutes(10))
+            .defaultValue(Duration.ofDays(1))
             .withDescription("How long a transaction outlives a failed job");
     public static final ConfigOption<LostTransaction> LOST_TRANSACTION = ConfigOptions.key("sink.lost-transaction")
             .enumType(LostTransaction.class)

@@ -3,12 +3,16 @@ package io.millrace.flink;
 
 import java.io.IOException;
 import java.io.Serializable;
+import java.util.Collection;
+import java.util.List;
 import java.util.Objects;
 import org.apache.flink.api.common.serialization.SerializationSchema;
 import org.apache.flink.api.connector.sink2.Committer;
 import org.apache.flink.api.connector.sink2.CommitterInitContext;
 import org.apache.flink.api.connector.sink2.SinkWriter;
+import org.apache.flink.api.connector.sink2.StatefulSinkWriter;
 import org.apache.flink.api.connector.sink2.SupportsCommitter;
+import org.apache.flink.api.connector.sink2.SupportsWriterState;
 import org.apache.flink.api.connector.sink2.WriterInitContext;
 import org.apache.flink.api.connector.source.Boundedness;
 import org.apache.flink.configuration.ConfigOption;
@@ -25,7 +29,9 @@ import org.slf4j.LoggerFactory;
  * with the same key before the sink.
  */
 public final class MillraceSink<T> extends SinkBase<T>
-        implements SupportsCommitter<TransactionCommitter.Prepared>, SupportsPreWriteTopology<T> {
+        implements SupportsCommitter<TransactionCommitter.Prepared>,
+                SupportsPreWriteTopology<T>,
+                SupportsWriterState<T, Attempt> {
     private static final long serialVersionUID = 1;
 
     /** Chooses a record's routing key. */
@@ -132,6 +138,12 @@ public final class MillraceSink<T> extends SinkBase<T>
 
     @Override
     public SinkWriter<T> createWriter(WriterInitContext context) throws IOException {
+        return restoreWriter(context, List.of());
+    }
+
+    @Override
+    public StatefulSinkWriter<T, Attempt> restoreWriter(WriterInitContext context, Collection<Attempt> restored)
+            throws IOException {
         warnOfMissingCheckpoints();
         try {
             if (records == null) {
@@ -142,7 +154,12 @@ public final class MillraceSink<T> extends SinkBase<T>
         } catch (Exception failure) {
             throw new IOException("cannot open the serializer of stream " + settings.stream(), failure);
         }
-        return new StreamWriter<>(settings, schema, key, records, context.metricGroup());
+        return new StreamWriter<>(settings, schema, key, records, context, restored);
+    }
+
+    @Override
+    public SimpleVersionedSerializer<Attempt> getWriterStateSerializer() {
+        return Formats.WRITER;
     }
 
     @Override

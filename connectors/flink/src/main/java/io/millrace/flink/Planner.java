@@ -47,8 +47,21 @@ final class Planner {
      *
      * @param assigned splits whose offsets are in the readers' state
      * @param ends the position at which a bounded source stops
+     * @param mark the job's mark on its bookmark, or an empty text; the enumerator adds it
      */
-    record State(String stream, List<Split> waiting, List<Split> assigned, List<Split> ends) {}
+    record State(String stream, List<Split> waiting, List<Split> assigned, List<Split> ends, String mark) {
+        State(String stream, List<Split> waiting, List<Split> assigned, List<Split> ends) {
+            this(stream, waiting, assigned, ends, "");
+        }
+
+        State withMark(String text) {
+            return new State(stream, waiting, assigned, ends, text);
+        }
+
+        boolean isFinished() {
+            return waiting.isEmpty() && assigned.isEmpty();
+        }
+    }
 
     private enum Stage {
         WAITING,

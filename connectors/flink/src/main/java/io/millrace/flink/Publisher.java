@@ -34,9 +34,9 @@ final class Publisher {
     /** Flink gives an enumerator a minute to close. */
     private static final long CLOSE_SECONDS = 40;
 
-    private record Parts(Planner.State planner, Map<Integer, List<Split>> readers) {}
+    private record Parts(Planner.State planner, Map<Integer, List<Split>> readers, boolean isLast) {}
 
-    private record Due(long checkpoint, Unread unread, List<Split> ends) {}
+    private record Due(long checkpoint, Unread unread, List<Split> ends, boolean isLast) {}
 
     private final MillraceClient client;
     private final StreamName stream;
@@ -51,19 +51,31 @@ final class Publisher {
         return thread;
     });
 
+    private final String mark;
+    /** No state has this mark yet, so no restore can have output to commit. */
+    private boolean isMarkNew;
+
     private long completed;
     private volatile long taken;
     private volatile long published;
     /** A commit that has failed, which the bookmark needs again before any other. Only the background uses it. */
     private @Nullable List<Position> failed;
 
-    /** Opens the bookmark, which ends the publishing of any other job. */
-    Publisher(MillraceClient client, StreamName stream, BookmarkName name, int parallelism) {
+    /** Opens and marks the bookmark. That fails if it has the mark of another job. */
+    Publisher(
+            MillraceClient client,
+            StreamName stream,
+            BookmarkName name,
+            int parallelism,
+            String mark,
+            boolean isMarkNew) {
+        this.mark = mark;
+        this.isMarkNew = isMarkNew;
         this.client = client;
         this.stream = stream;
         this.name = name;
         this.parallelism = parallelism;
-        bookmark = Outages.atStart(() -> client.bookmarks().open(name));
+        bookmark = Outages.atStart(() -> client.bookmarks().open(name, mark));
     }
 
     /** Returns the newest checkpoint whose position the bookmark has, or 0. Any thread. */
@@ -71,9 +83,12 @@ final class Publisher {
         return published;
     }
 
-    void snapshot(long checkpoint, Planner.State planner) {
-        pending.put(checkpoint, new Parts(planner, new HashMap<>()));
+    /** Returns the state with the mark. */
+    Planner.State snapshot(long checkpoint, Planner.State planner, boolean stopsJob) {
+        pending.put(checkpoint, new Parts(planner, new HashMap<>(), stopsJob || planner.isFinished()));
         if (pending.size() > PENDING_MAX) pending.pollFirstEntry();
+        isMarkNew = false;
+        return planner.withMark(mark);
     }
 
     void report(int subtask, Messages.Snapshot snapshot) {
@@ -91,13 +106,14 @@ final class Publisher {
         if (unread == null) return;
         pending.remove(completed);
         taken = completed;
-        if (newest.getAndSet(new Due(completed, unread, parts.planner.ends())) == null) {
+        if (newest.getAndSet(new Due(completed, unread, parts.planner.ends(), parts.isLast)) == null) {
             background.execute(() -> publish(newest.getAndSet(null)));
         }
     }
 
     /** Waits for the last position, because a job that stops with a savepoint closes right after it. */
     void close() {
+        if (isMarkNew) background.execute(this::withdraw);
         background.shutdown();
         try {
             background.awaitTermination(CLOSE_SECONDS, TimeUnit.SECONDS);
@@ -119,6 +135,7 @@ final class Publisher {
             positions.add(Outages.outlast(() -> positionOf(due)));
             if (!Set.copyOf(positions).equals(Set.copyOf(bookmark.positions()))) commit(positions);
             published = due.checkpoint;
+            if (due.isLast) unmark();
         } catch (MillraceException failure) {
             // A failure of the job would open the bookmark again, and two jobs would take it from each other for ever.
             LOG.error(
@@ -127,10 +144,29 @@ final class Publisher {
                     name,
                     bookmark.isOpen()
                             ? "The next checkpoint tries again"
-                            : "It was opened elsewhere or deleted, so this job goes on without it",
+                            : "It was unmarked, deleted, or opened by a copy of this job, so this job goes on without"
+                                    + " it",
                     failure);
         } catch (InterruptedException closed) {
             Thread.currentThread().interrupt();
+        }
+    }
+
+    private void unmark() throws InterruptedException {
+        failed = bookmark.positions();
+        Outages.outlast(() -> {
+            bookmark.unmark();
+            return name;
+        });
+        failed = null;
+    }
+
+    /** A job that fails at its start must not keep the corrected one from starting. */
+    private void withdraw() {
+        try {
+            bookmark.unmark();
+        } catch (MillraceException failure) {
+            LOG.info("Bookmark {} keeps the mark of this job: {}", name, failure.getMessage());
         }
     }
 

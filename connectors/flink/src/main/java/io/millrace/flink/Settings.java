@@ -19,13 +19,16 @@ import java.util.function.Function;
 import org.apache.flink.configuration.ConfigOption;
 import org.apache.flink.configuration.Configuration;
 import org.jspecify.annotations.Nullable;
+import org.slf4j.LoggerFactory;
 
 /** The checked options of a source, sink or catalog. Every error names its option. */
 final class Settings implements Serializable {
     private static final long serialVersionUID = 1;
     private static final String BOOKMARK_PREFIX = "bookmark:";
+    private static final Duration SHORT_LEASE = Duration.ofMinutes(10);
 
     private final Configuration options;
+    private transient volatile boolean hasShortLease;
 
     /** Reads no file, because the files may exist only on the machines that run the job. */
     Settings(Configuration given) {
@@ -46,6 +49,23 @@ final class Settings implements Serializable {
             throw invalid(
                     MillraceOptions.LEASE,
                     "it can be 10 s to 1 day, and at most the server's transaction-lease-max-seconds");
+        }
+    }
+
+    Duration lease() {
+        return hasShortLease ? SHORT_LEASE : get(MillraceOptions.LEASE);
+    }
+
+    /** Makes the call with the sink's lease. The default gives way to a server's lower limit. */
+    <T> T leased(Function<Duration, T> call) {
+        try {
+            return call.apply(lease());
+        } catch (MillraceException failure) {
+            boolean isRefused = failure.code() == MillraceException.Code.INVALID_ARGUMENT;
+            if (!isRefused || hasShortLease || has(MillraceOptions.LEASE)) throw failure;
+            LoggerFactory.getLogger(Settings.class).warn("The sink's lease is 10 minutes: {}", failure.getMessage());
+            hasShortLease = true;
+            return call.apply(SHORT_LEASE);
         }
     }
 

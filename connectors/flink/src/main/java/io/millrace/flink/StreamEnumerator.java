@@ -82,14 +82,10 @@ final class StreamEnumerator implements SplitEnumerator<Split, Planner.State>, P
             LOG.warn("The job takes no checkpoints, so one subtask reads all of {} to keep its keys in order", stream);
         }
         client = settings.connect();
-        frontier = restored != null
-                ? restored
-                : new Planner.State(
-                        stream.toString(),
-                        splitsAt(MillraceOptions.START),
-                        List.of(),
-                        settings.isBounded() ? splitsAt(MillraceOptions.END) : List.of());
+        frontier = restored != null ? restored : firstState();
         startPublisher(hasCheckpoints);
+        // The job that had the bookmark may have moved it once more before it stopped.
+        if (publisher != null && restored == null) frontier = firstState();
         planner = new Planner(frontier, context.currentParallelism(), hasCheckpoints, keepsOrder);
         context.metricGroup().gauge("segmentsAwaitingCheckpoint", () -> delayedSplits);
         context.metricGroup()
@@ -105,6 +101,14 @@ final class StreamEnumerator implements SplitEnumerator<Split, Planner.State>, P
         context.callAsync(() -> null, (none, failure) -> watch(), WATCH_EVERY_MS, WATCH_EVERY_MS);
     }
 
+    private Planner.State firstState() {
+        return new Planner.State(
+                settings.stream().toString(),
+                splitsAt(MillraceOptions.START),
+                List.of(),
+                settings.isBounded() ? splitsAt(MillraceOptions.END) : List.of());
+    }
+
     private void startPublisher(boolean hasCheckpoints) {
         BookmarkName name = settings.bookmark();
         if (name == null) return;
@@ -118,7 +122,9 @@ final class StreamEnumerator implements SplitEnumerator<Split, Planner.State>, P
             LOG.warn("The source of {} starts behind its end, so it leaves bookmark {} alone", settings.stream(), name);
             return;
         }
-        publisher = new Publisher(client, settings.stream(), name, context.currentParallelism());
+        boolean isMarkNew = frontier.mark().isEmpty();
+        String mark = isMarkNew ? Operators.nameOf(context.metricGroup()) : frontier.mark();
+        publisher = new Publisher(client, settings.stream(), name, context.currentParallelism(), mark, isMarkNew);
         context.metricGroup().gauge("bookmarkedCheckpoint", publisher::published);
     }
 
@@ -219,8 +225,7 @@ final class StreamEnumerator implements SplitEnumerator<Split, Planner.State>, P
         ticksInNeed = 0;
         firstCheckpoint = Math.min(firstCheckpoint, checkpoint);
         Planner.State state = planner.snapshot(checkpoint);
-        if (publisher != null) publisher.snapshot(checkpoint, state);
-        return state;
+        return publisher == null ? state : publisher.snapshot(checkpoint, state, checkpointing.stopsJob(checkpoint));
     }
 
     /** Readers that have ended report no checkpoint. */

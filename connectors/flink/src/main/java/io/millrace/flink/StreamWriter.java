@@ -13,12 +13,15 @@ import java.util.UUID;
 import java.util.concurrent.ExecutionException;
 import org.apache.flink.api.common.serialization.SerializationSchema;
 import org.apache.flink.api.connector.sink2.CommittingSinkWriter;
+import org.apache.flink.api.connector.sink2.StatefulSinkWriter;
+import org.apache.flink.api.connector.sink2.WriterInitContext;
 import org.apache.flink.metrics.Counter;
 import org.apache.flink.metrics.groups.SinkWriterMetricGroup;
 import org.jspecify.annotations.Nullable;
 
 /** Writes the records of one subtask. For exactly once, it uses one transaction for each checkpoint with events. */
-final class StreamWriter<T> implements CommittingSinkWriter<T, TransactionCommitter.Prepared> {
+final class StreamWriter<T>
+        implements CommittingSinkWriter<T, TransactionCommitter.Prepared>, StatefulSinkWriter<T, Attempt> {
     private final Settings settings;
     private final @Nullable SerializationSchema<T> schema;
     private final MillraceSink.@Nullable RoutingKey<T> key;
@@ -30,6 +33,8 @@ final class StreamWriter<T> implements CommittingSinkWriter<T, TransactionCommit
     /** The next write or flush throws the failure. */
     private final EventWriter.Callback countFailure;
 
+    private Attempt attempt;
+    private List<Attempt> unrestored = List.of();
     private @Nullable Transaction transaction;
     private @Nullable EventWriter events;
     private long written;
@@ -39,7 +44,9 @@ final class StreamWriter<T> implements CommittingSinkWriter<T, TransactionCommit
             @Nullable SerializationSchema<T> schema,
             MillraceSink.@Nullable RoutingKey<T> key,
             @Nullable RecordSerializer<T> records,
-            SinkWriterMetricGroup metrics) {
+            WriterInitContext context,
+            Collection<Attempt> restored) {
+        SinkWriterMetricGroup metrics = context.metricGroup();
         this.settings = settings;
         this.schema = schema;
         this.key = key;
@@ -50,10 +57,12 @@ final class StreamWriter<T> implements CommittingSinkWriter<T, TransactionCommit
         countFailure = failure -> {
             if (failure != null) metrics.getNumRecordsOutErrorsCounter().inc();
         };
+        attempt = Attempt.begin(stream, context);
         client = settings.connect();
         try {
             // A wrong name or login then fails the job at its start, and not at its first event.
             Outages.atStart(() -> client.segments().current(stream));
+            if (isExactlyOnce()) abortLeftovers(context, restored);
         } catch (RuntimeException failure) {
             client.close();
             throw failure;
@@ -93,12 +102,26 @@ final class StreamWriter<T> implements CommittingSinkWriter<T, TransactionCommit
         if (value != null) bytesOut.inc(value.length);
     }
 
+    private void abortLeftovers(WriterInitContext context, Collection<Attempt> restored) {
+        // A copy of a job can write to another stream, while the original still runs.
+        for (Attempt earlier : restored) {
+            if (earlier.stream().equals(attempt.stream())) earlier.abortLaterTransactions(client);
+        }
+        if (context.getRestoredCheckpointId().isPresent()) attempt.abortLaterTransactions(client);
+        unrestored = Attempt.unrestoredBefore(stream, context);
+    }
+
+    private boolean isExactlyOnce() {
+        return settings.get(MillraceOptions.DELIVERY) == MillraceOptions.Delivery.EXACTLY_ONCE;
+    }
+
     private void open() throws InterruptedException {
-        if (settings.get(MillraceOptions.DELIVERY) == MillraceOptions.Delivery.AT_LEAST_ONCE) {
+        if (!isExactlyOnce()) {
             events = Outages.outlast(() -> client.writer(stream));
             return;
         }
-        transaction = Outages.outlast(() -> client.beginTransaction(stream, settings.get(MillraceOptions.LEASE)));
+        transaction =
+                Outages.outlast(() -> settings.leased(lease -> client.beginTransaction(stream, lease, attempt.tag())));
         events = transaction.events();
         written = 0;
     }
@@ -119,12 +142,21 @@ final class StreamWriter<T> implements CommittingSinkWriter<T, TransactionCommit
         if (transaction == null) return List.of();
         events.close();
         UUID id = transaction.id();
+        attempt = attempt.after(id);
         transaction = null;
         events = null;
         return List.of(new TransactionCommitter.Prepared(stream.toString(), id, written));
     }
 
-    /** A prepared transaction stays open, because a checkpoint may contain it. If none does, its lease ends it. */
+    @Override
+    public List<Attempt> snapshotState(long checkpoint) {
+        // A subtask without state cannot tell that its job was restored. By now, the committers have done their part.
+        unrestored.forEach(earlier -> earlier.abortLaterTransactions(client));
+        unrestored = List.of();
+        return isExactlyOnce() ? List.of(attempt) : List.of();
+    }
+
+    /** A prepared transaction stays open, because a checkpoint may contain it. If none does, a restore aborts it. */
     @Override
     public void close() {
         if (transaction != null) Outages.tidyUp(transaction::abort);

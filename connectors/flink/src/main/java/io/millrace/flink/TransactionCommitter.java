@@ -47,7 +47,7 @@ final class TransactionCommitter implements Committer<TransactionCommitter.Prepa
 
     private Transaction commit(Prepared prepared) {
         StreamName stream = StreamName.parse(prepared.stream);
-        try (Transaction resumed = client.resumeTransaction(stream, prepared.id, settings.get(MillraceOptions.LEASE))) {
+        try (Transaction resumed = settings.leased(lease -> client.resumeTransaction(stream, prepared.id, lease))) {
             resumed.commit();
             return resumed;
         }
@@ -57,7 +57,7 @@ final class TransactionCommitter implements Committer<TransactionCommitter.Prepa
     private IOException excuse(Prepared prepared, MillraceException failure) throws IOException {
         boolean unknown = failure.code() == MillraceException.Code.NOT_FOUND;
         if (!unknown && failure.code() != MillraceException.Code.FAILED_PRECONDITION) throw failure;
-        String lease = "The lease is " + settings.get(MillraceOptions.LEASE).toSeconds() + " s ('"
+        String lease = "The lease is " + settings.lease().toSeconds() + " s ('"
                 + MillraceOptions.LEASE.key() + "'). ";
         String advice = unknown
                 ? "If they were committed, as after a stop with a savepoint, set 'sink.lost-transaction' to"

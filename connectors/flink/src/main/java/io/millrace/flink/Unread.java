@@ -17,8 +17,7 @@ record Unread(List<Split> oldest, boolean hasEnded) {
     /** Combines the parts of a checkpoint by the planner's own rules. Returns null while a part is missing. */
     static @Nullable Unread of(Planner.State state, Map<Integer, List<Split>> readers, int parallelism) {
         // Once all splits are finished, subtasks end, and later checkpoints lack them.
-        boolean isFinished = state.waiting().isEmpty() && state.assigned().isEmpty();
-        if (!isFinished && readers.size() < parallelism) return null;
+        if (!state.isFinished() && readers.size() < parallelism) return null;
         Planner restored = new Planner(state, parallelism, true, true);
         readers.forEach((subtask, splits) -> restored.report(subtask, new Messages.Hello(splits)));
         Planner.State merged = restored.state();

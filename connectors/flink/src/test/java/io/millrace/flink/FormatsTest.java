@@ -32,6 +32,15 @@ public class FormatsTest {
                 new Planner.State("s/t", List.of(NEXT), List.of(), List.of()),
                 "00000003732f74" + "00000001" + next + "00000000" + "00000000");
         check(
+                Formats.ENUMERATOR,
+                new Planner.State("s/t", List.of(), List.of(), List.of(), "m"),
+                "00000003732f74" + "00000000" + "00000000" + "00000000" + "000000016d");
+        check(Formats.WRITER, new Attempt("s/t", 3, null), "00000003732f74" + "0000000000000003");
+        check(
+                Formats.WRITER,
+                new Attempt("s/t", 3, new UUID(1, 2)),
+                "00000003732f74" + "0000000000000003" + "0000000000000001" + "0000000000000002");
+        check(
                 Formats.TRANSACTION,
                 new TransactionCommitter.Prepared("s/t", new UUID(1, 2), 3),
                 "00000003732f74" + "0000000000000001" + "0000000000000002" + "0000000000000003");
