@@ -44,6 +44,8 @@ class HabitsTest(KafkaCase):
         for words, *options in (
             ("no setting 'colour'", "--kafka-topic-defaults", "colour=red"),
             ("NAME=VALUE", "--kafka-topic-defaults", "retention.ms"),
+            ("no setting 'group.share.x'", "--kafka-group-defaults", "group.share.x=1"),
+            ("set it for each group", "--kafka-group-defaults", "millrace.share.order=key"),
             ("kafka-session-max-seconds", "--kafka-session-min-seconds", "1801"),
         ):
             self.refused(run("standalone", "--data-dir", self.path("unused"), *options), 2, words)

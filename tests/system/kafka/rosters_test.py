@@ -1,16 +1,19 @@
 # SPDX-License-Identifier: Apache-2.0
 """Real consumers use Kafka's newer group protocol, and a running group changes its protocol member by member."""
 
+import contextlib
+import signal
 from collections.abc import Callable
 
 from confluent_kafka import Consumer
 from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource
 
 from lib import tiers
-from lib.harness import PATIENCE_S, run, wait_for
+from lib.harness import PATIENCE_S, reserve_port, run, wait_for
 from lib.kafka import NO_DELAY, TOOLS, Program, java, kcat, output_of
 from lib.kafka_clients import ClientCase, Feeder, named, place_of
 from lib.nodes import NUMBERS, needs_zookeeper
+from lib.relay import Relay
 from lib.rest_client import Rest
 from lib.topic_mirror import TwoSides, numbered
 
@@ -98,6 +101,35 @@ class RostersTest(ClientCase):
     def test_cooperative_consumers_of_librdkafka_change_the_protocol(self) -> None:
         self.kafka_server(*NO_DELAY)
         self.roll("confluent", CLASSIC | {STRATEGY: "cooperative-sticky"})
+
+    def test_librdkafka_loses_no_partition_with_the_reply_to_a_heartbeat(self) -> None:
+        relay = self.enterContext(contextlib.closing(Relay(reserve_port())))
+        self.kafka_server("--kafka-listeners", f"relayed:{relay.port}={relay.address}")
+        self.begin()
+        for _ in range(2):
+            self.join("confluent", NEW)
+        lost = []
+
+        def loses(reply: bytes) -> bool:
+            # An assignment has the topic's id, and not its name.
+            if is_lost := b"millrace" in reply and b"orders" not in reply and len(lost) < wanted:
+                lost.append(reply)
+            return is_lost
+
+        # The first lost reply brings a further partition with no new epoch, and the second only a new epoch.
+        self.members[0].process.send_signal(signal.SIGSTOP)
+        self.members.append(self.consumer("confluent", "orders", "g", NEW | {"bootstrap.servers": relay.address}))
+        self.members[2].wait_for(lambda: owned_by(self.members[2]), "a partition of the member that runs")
+        wanted, relay.loses = 1, loses
+        self.members[0].process.send_signal(signal.SIGCONT)
+        self.settle("consumer")
+        wanted = 2
+        self.create_topic("other", 1)
+        stranger = self.consumer("confluent", "other", "g", NEW)
+        stranger.wait_for(lambda: owned_by(stranger) and len(lost) == 2, "a second lost reply")
+        stranger.finish()
+        self.settle("consumer")
+        self.assertEqual([gains for _, gains, _ in moves_of(self.members[2])], [True, True])
 
     @tiers.night
     def test_franz_go_does_too(self) -> None:
