@@ -30,7 +30,7 @@
 #   java_client our Java client: ten kills, groups with C++ and Pravega, a failing cluster, 10,000 segments, a million fuzzed inputs
 #   flink       our Flink connector on both versions: kills, a secure cluster, the quick start, 30,000 seeds, Flink's suites and distribution
 #   kafka       Kafka's clients for Java, Python, Go and Node.js under kill -9 and with logins; its tools; a real broker as the oracle (needs Go)
-#   queues      three share consumers and HTTP workers under kills, moves and scales; a distant S3, 1,000 workers, 1,000 queues
+#   queues      three share consumers and HTTP workers under kills, moves and scales; a distant S3, 1,000 workers, 1,000 queues; seven clients beside a real broker
 #   estate      2,000 topics, 1,000 clients and 5,000 groups while three nodes restart in turn; 800 topics in control groups of 512 MiB (needs root); two million offsets
 #   kafka_programs  Kafka Streams, Connect with Debezium, Spark, Flink and LogCompactionTester while nodes die; five programs with transactions; moves from a real broker (needs micromamba)
 #   s3          servers and a cluster on both S3 servers, with 256 MiB
@@ -310,7 +310,14 @@ night_queues() {
     prepare scripts/build.sh release millrace
     CGO_ENABLED=0 prepare go build -C tests/system/kafka/franz_share -o "$root/build/kafka-clients/franz-share"
     CGO_ENABLED=0 prepare go build -C tests/system/kafka/franz_group -o "$root/build/kafka-clients/franz-group"
-    for test in queues share_clients rosters; do TEST_TIER=night check build/schemas/bin/python -B "tests/system/kafka/${test}_test.py"; done
+    CGO_ENABLED=0 prepare go build -C tests/system/kafka/franz_share -o "$root/build/kafka-clients/franz-poller" ./poller
+    for version in 1.21.0 1.22.0; do
+        CGO_ENABLED=0 prepare go build -C tests/system/kafka/franz_share -modfile "v$version.mod" -o "$root/build/kafka-clients/franz-poller-$version" ./poller
+    done
+    for version in 2.15.0 2.16.2; do
+        prepare build/schemas/bin/python -m pip install --quiet --upgrade --no-deps --only-binary :all: --target "build/kafka-clients/confluent-$version" "confluent-kafka==$version"
+    done
+    for test in queues share_clients share_histories rosters; do TEST_TIER=night check build/schemas/bin/python -B "tests/system/kafka/${test}_test.py"; done
 }
 night_estate() {
     prepare scripts/build.sh release millrace
