@@ -51,6 +51,9 @@ public:
     // Like write() if `may_wait`, and otherwise like try_write(). `position` spares the hashing of the key.
     Result<bool> write_record(const EventRecord& record, EventWriter::Acknowledged acknowledged, bool may_wait = true,
                               std::optional<double> position = {});
+    // Like write(), for a record whose head is encoded already. Its key does not choose its place.
+    Result<void> write_frame(double position, ByteView head, std::string_view value,
+                             EventWriter::Acknowledged acknowledged);
     // Whether the writer has learned that its stream is a topic. topic_check.h says when a caller may tell it so.
     bool is_topic() const { return is_topic_.load(std::memory_order_relaxed); }
     void set_topic(const TopicKeys& keys);

@@ -26,6 +26,13 @@ Result<bool> WriterCore::write_record(const EventRecord& record, EventWriter::Ac
     return stage(position, record.value.value_or(""), std::move(acknowledged), when_full, head.view(), record.key);
 }
 
+Result<void> WriterCore::write_frame(double position, ByteView head, std::string_view value,
+                                     EventWriter::Acknowledged acknowledged) {
+    if (!is_topic()) return no_topic_error(stream_);
+    MR_TRY_VOID(stage(position, value, std::move(acknowledged), waiting_rule(), head, {}));
+    return ok();
+}
+
 Task<Result<void>> WriterCore::check_topic(CallTimeouts timeouts) {
     MR_CO_TRY(const TopicState state, co_await ask_topic_state(client_.controller, stream_, timeouts));
     set_topic(state.keys);

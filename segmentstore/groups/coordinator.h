@@ -115,6 +115,8 @@ public:
     container::Dependency store_queue(const GroupKey& key, bool is_answer);
     // How many records the budget lets the queue lock.
     std::size_t room_for_locks(const GroupKey& key, const Queue& queue) const;
+    // Whether the queue may keep more failed or dead records, and still leave room for the members of groups.
+    bool has_spare_room(const GroupKey& key, const Queue& queue) const;
     bool is_log_full() const;
     // An empty group or scope stands for all.
     std::vector<GroupKey> queue_keys(const std::string& scope, const std::string& group) const;

@@ -6,6 +6,14 @@
 #include "segmentstore/groups/coordinator.h"
 
 namespace millrace::kafka::groups {
+namespace {
+
+// The limit on a group's weight makes it fit into one change, and a queue stores less than a sixth of its weight.
+Budget::Room room_of(const Budget& budget, const GroupKey& key, const Queue& queue) {
+    return budget.room_for(key.scope, {queue.weight() / 6});
+}
+
+}  // namespace
 
 Queue* Coordinator::find_queue(const GroupKey& key) {
     const auto found = entries_.find(key);
@@ -23,7 +31,10 @@ container::Dependency Coordinator::store_queue(const GroupKey& key, bool is_answ
     Entry& entry = place->second;
     Change change = std::get<Queue>(entry.state).take_change();
     if (change.is_empty()) return is_answer ? container_->fact(entry.members_lsn) : entry.members_lsn;
-    if (change.deletes()) erase_at_ = std::min(erase_at_, now() + kUpkeepEvery);
+    // A backlog has the hash of a key, which an erasure must not leave behind.
+    const auto is_removed = [](const auto& one) { return one.second.end == 0; };
+    if (change.deletes() || std::ranges::any_of(change.queue.backlogs, is_removed))
+        erase_at_ = std::min(erase_at_, now() + kUpkeepEvery);
     entry.members_lsn = append(key, std::move(change));
     wake_at(now() + std::chrono::seconds{1});  // to look at the log's size
     account(place);
@@ -32,7 +43,11 @@ container::Dependency Coordinator::store_queue(const GroupKey& key, bool is_answ
 
 std::size_t Coordinator::room_for_locks(const GroupKey& key, const Queue& queue) const {
     // A lock may cut a run in three.
-    return budget_.room_for(key.scope, {queue.weight()}).reserve / (2 * kRunWeight);
+    return room_of(budget_, key, queue).reserve / (2 * kRunWeight);
+}
+
+bool Coordinator::has_spare_room(const GroupKey& key, const Queue& queue) const {
+    return room_of(budget_, key, queue).for_ids > 0;
 }
 
 bool Coordinator::is_log_full() const {

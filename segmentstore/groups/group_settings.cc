@@ -100,13 +100,15 @@ GroupSettings with_defaults(GroupSettings given, const GroupSettings& defaults) 
 ShareSettings share_settings(const GroupSettings& given) {
     using enum ShareSettings::Start;
     const std::string start = setting_text(given, kStartSetting);
+    constexpr const char* kLimit = "share.delivery.count.limit";
+    const bool has_limit = given.contains(kLimit) || !setting_text(given, kDeadLettersSetting).empty();
     return {.start = start == "latest"     ? kLatest
                      : start == "earliest" ? kEarliest
                                            : kByDuration,
             .start_before = start_duration(start).value_or(Time{0}),
             .lock = Time{setting_number(given, "share.record.lock.duration.ms")},
             .retry = Time{setting_number(given, "millrace.share.retry.ms")},
-            .delivery_limit = static_cast<std::int16_t>(setting_number(given, "share.delivery.count.limit")),
+            .delivery_limit = static_cast<std::int16_t>(has_limit ? setting_number(given, kLimit) : 0),
             .locks_max = setting_number(given, "share.partition.max.record.locks"),
             .is_committed = setting_text(given, "share.isolation.level") == "read_committed",
             .is_ordered = setting_text(given, "millrace.share.order") == "key",

@@ -29,7 +29,9 @@ Result<std::string> checked_group_setting(std::string_view name, std::optional<s
 Result<std::string> checked_group_default(std::string_view name, std::string_view value);
 GroupSettings with_defaults(GroupSettings given, const GroupSettings& defaults);
 
-// The defaults are Kafka's.
+inline constexpr std::int16_t kUsualDeliveryLimit = 5;
+
+// The defaults are Kafka's, except that a record never dies by default unless it gets a dead letter.
 struct ShareSettings {
     enum class Start : std::uint8_t { kLatest, kEarliest, kByDuration };
 
@@ -37,7 +39,7 @@ struct ShareSettings {
     std::chrono::milliseconds start_before{0};  // with kByDuration
     std::chrono::milliseconds lock{30'000};
     std::chrono::milliseconds retry{0};
-    std::int16_t delivery_limit = 5;
+    std::int16_t delivery_limit = 0;  // 0: none
     std::int32_t locks_max = 2000;
     bool is_committed = false;  // read_committed
     bool is_ordered = false;    // by key

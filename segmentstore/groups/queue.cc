@@ -14,6 +14,19 @@ bool may_join(const Mark& mark, std::int64_t first, std::int64_t end) {
     return mark.state == RecordState::kFinished || end - first <= kWindowRecordsMax;
 }
 
+void add_dead_range(std::vector<DeadRange>& ranges, DeadRange range) {
+    const auto first = std::ranges::lower_bound(ranges, range.first, {}, &DeadRange::end);
+    const auto beyond = std::ranges::upper_bound(ranges, range.end, {}, &DeadRange::first);
+    if (first != beyond) range = {std::min(range.first, first->first), std::max(range.end, beyond[-1].end)};
+    ranges.insert(ranges.erase(first, beyond), range);
+}
+
+void cut_dead_ranges(std::vector<DeadRange>& ranges, std::int64_t start) {
+    ranges.erase(ranges.begin(), std::ranges::upper_bound(ranges, start, {}, &DeadRange::end));
+    if (!ranges.empty()) ranges.front().first = std::max(ranges.front().first, start);
+    if (ranges.size() < ranges.capacity() / 4) ranges.shrink_to_fit();
+}
+
 }  // namespace
 
 void Queue::begin(QueueHead head, std::int64_t start) {
@@ -30,7 +43,12 @@ void Queue::remove() {
 }
 
 void Queue::put(const Run& run) {
-    if (next_unfinished(run.first) >= run.end) return;
+    if (next_unfinished(run.first) < run.end) write(run);
+}
+
+void Queue::reopen(std::int64_t first, std::int64_t end) { write({{first, end}}); }
+
+void Queue::write(const Run& run) {
     overwrite(run);
     QueueRange* const last = change_.ranges.empty() ? nullptr : &change_.ranges.back();
     if (last != nullptr && last->mark == run.mark && run.first >= last->first && run.first <= last->end &&
@@ -69,6 +87,8 @@ void Queue::overwrite(Run run) {
 void Queue::count(const Mark& mark, std::int64_t records) {
     if (is_dying(mark.state)) dying_ += records;
     if (mark.state == RecordState::kPaused) paused_ += records;
+    if (has_failed(mark)) failed_ += records;
+    if (is_failing(mark)) failing_ += records;
     if (mark.state != RecordState::kLocked || records == 0) return;
     locked_[static_cast<std::size_t>(mark.order)] += records;
     if ((held_[mark.holder] += records) == 0) held_.erase(mark.holder);
@@ -96,8 +116,52 @@ std::int64_t Queue::next_unfinished(std::int64_t from) const {
                : from;
 }
 
+std::int64_t Queue::start() const {
+    std::int64_t lowest = next_unfinished(0);
+    for (const auto& [key, one] : backlogs_) lowest = std::min(lowest, one.first);
+    return lowest;
+}
+
+void Queue::store_accounts() {
+    if (!std::exchange(has_accounts_, true)) change_.account = account_;
+}
+
+void Queue::set_account(const QueueAccount& account) {
+    if (std::exchange(account_, account) != account && has_accounts_) change_.account = account;
+}
+
+const Backlog* Queue::backlog(std::uint64_t key) const {
+    const auto found = backlogs_.find(key);
+    return found == backlogs_.end() ? nullptr : &found->second;
+}
+
+void Queue::set_backlog(std::uint64_t key, const Backlog& backlog) {
+    if (backlog.first < backlog.end) {
+        change_.backlogs[key] = backlogs_[key] = backlog;
+    } else {
+        change_.backlogs[key] = {};
+        backlogs_.erase(key);
+    }
+}
+
+void Queue::remember_dead(DeadRange range) {
+    if (!has_accounts_ || dead_.size() >= kDeadRangesMax) return;
+    add_dead_range(dead_, range);
+    add_dead_range(change_.dead, range);
+}
+
+void Queue::forget_dead_before(std::int64_t offset) {
+    if (dead_.empty() || dead_.front().first >= offset) return;
+    cut_dead_ranges(dead_, offset);
+    cut_dead_ranges(change_.dead, offset);
+    change_.dead_from = std::max(change_.dead_from, offset);
+}
+
 std::size_t Queue::weight() const {
-    return exists() ? kQueueWeight + head_->topic.size() + head_->partition.size() + runs_.size() * kRunWeight : 0;
+    if (!exists()) return 0;
+    return kQueueWeight + head_->topic.size() + head_->partition.size() + runs_.size() * kRunWeight +
+           static_cast<std::size_t>(failed_) * kFailedWeight + backlogs_.size() * kBacklogWeight +
+           dead_.size() * sizeof(DeadRange);
 }
 
 Change Queue::take_change() {
@@ -107,6 +171,9 @@ Change Queue::take_change() {
 Change Queue::whole() const {
     Change change{.replaces = exists(), .queue = {head_}};
     for (const auto& [end, run] : runs_) change.queue.ranges.push_back(run);
+    if (has_accounts_) change.queue.account = account_;
+    change.queue.backlogs = backlogs_;
+    change.queue.dead = dead_;
     return change;
 }
 
@@ -122,6 +189,17 @@ void Queue::apply(const Change& change) {
             range.mark = {RecordState::kWaiting, range.mark.deliveries};
         if (exists()) overwrite({range});
     }
+    if (!exists()) return;
+    has_accounts_ = has_accounts_ || change.queue.account;
+    account_ = change.queue.account.value_or(account_);
+    for (const auto& [key, one] : change.queue.backlogs) {
+        if (one.first < one.end && !MR_MUTANT("queues.new_owner_forgets_backlogs"))
+            backlogs_[key] = one;
+        else
+            backlogs_.erase(key);
+    }
+    cut_dead_ranges(dead_, change.queue.dead_from);
+    for (const DeadRange& range : change.queue.dead) add_dead_range(dead_, range);
 }
 
 }  // namespace millrace::kafka::groups

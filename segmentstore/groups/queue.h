@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The durable progress of one share group in one partition, as runs of offsets with the same mark. An offset outside
-// all runs has never been delivered. A Window has the rules, and a new object stands for a queue that does not exist.
+// all runs has never been delivered, and neither have the records of a backlog, which lie under finished runs.
+// A Window has the rules, and a new object stands for a queue that does not exist.
 // Pure; the caller must store take_change() before a client sees the result of a step.
 #pragma once
 
@@ -13,6 +14,7 @@
 #include <vector>
 
 #include "segmentstore/groups/change.h"
+#include "segmentstore/groups/group_settings.h"
 
 namespace millrace::kafka::groups {
 
@@ -21,6 +23,20 @@ struct Context;
 // This includes what the port keeps for a queue, apart from the records of its window.
 inline constexpr std::size_t kQueueWeight = 4096;
 inline constexpr std::size_t kRunWeight = 144;
+// The slot of a record that has failed, for which its window does not pay.
+inline constexpr std::size_t kFailedWeight = 192;
+inline constexpr std::size_t kBacklogWeight = 144;
+// They take at most 4 MiB, in memory and in a change.
+inline constexpr std::size_t kDeadRangesMax = 262'144;
+
+// Whether a delivery of the record has ended without finishing it.
+inline bool has_failed(const Mark& mark) {
+    return mark.state == RecordState::kPaused || mark.deliveries > (mark.state == RecordState::kLocked ? 1 : 0);
+}
+// Whether no worker has the record, and it would be dead with the usual limit of deliveries.
+inline bool is_failing(const Mark& mark) {
+    return mark.deliveries >= kUsualDeliveryLimit && mark.state != RecordState::kLocked && !is_dying(mark.state);
+}
 
 class Queue {
 public:
@@ -36,19 +52,47 @@ public:
     void begin(QueueHead head, std::int64_t start);
     void remove();
 
+    // Does nothing if all its offsets are finished.
     void put(const Run& run);
+    // Makes finished records wait for their first delivery. REQUIRES: has_accounts(); at most kWindowRecordsMax.
+    void reopen(std::int64_t first, std::int64_t end);
     // Changes only the time, so nothing needs storing.
     void prolong(const Run& run) { overwrite(run); }
 
     Mark mark_at(std::int64_t offset) const;
     // Returns the runs between these offsets, cut to them.
     std::vector<Run> runs(std::int64_t first = 0, std::int64_t end = INT64_MAX) const;
+    // It passes the records of backlogs.
     std::int64_t next_unfinished(std::int64_t from) const;
+    // All records before this offset are finished.
+    std::int64_t start() const;
+    // No record from this offset on has been delivered.
+    std::int64_t end_of_runs() const { return runs_.empty() ? 0 : runs_.rbegin()->first; }
     std::int64_t locked() const { return locked_[0] + locked_[1] + locked_[2]; }
     std::int64_t locked(LockOrder order) const { return locked_[static_cast<std::size_t>(order)]; }
     std::int64_t paused() const { return paused_; }
     std::int64_t dying() const { return dying_; }
+    std::int64_t failed() const { return failed_; }
+    std::int64_t failing() const { return failing_; }
     bool has_locks(std::uint64_t holder) const { return held_.contains(holder); }
+
+    // Call this once feature::kQueueAccounts is allowed. Until then the account lies only in memory, and the queue has
+    // no backlogs and remembers no dead records.
+    void store_accounts();
+    bool has_accounts() const { return has_accounts_; }
+    const QueueAccount& account() const { return account_; }
+    void set_account(const QueueAccount& account);
+
+    const std::map<std::uint64_t, Backlog>& backlogs() const { return backlogs_; }
+    // Null if the key has none.
+    const Backlog* backlog(std::uint64_t key) const;
+    // REQUIRES: has_accounts().
+    void set_backlog(std::uint64_t key, const Backlog& backlog);
+
+    // The dead records that a retry can bring back; ascending.
+    const std::vector<DeadRange>& dead() const { return dead_; }
+    void remember_dead(DeadRange range);
+    void forget_dead_before(std::int64_t offset);
 
     // The rest is for the coordinator, as in Group. Times need the group's settings, so the Window keeps them.
     std::size_t weight() const;
@@ -61,6 +105,7 @@ public:
 private:
     using Runs = std::map<std::int64_t, Run>;  // by their ends
 
+    void write(const Run& run);
     void overwrite(Run run);
     void count(const Mark& mark, std::int64_t records);
 
@@ -69,7 +114,13 @@ private:
     std::array<std::int64_t, kLockOrders> locked_{};
     std::int64_t paused_ = 0;
     std::int64_t dying_ = 0;
+    std::int64_t failed_ = 0;
+    std::int64_t failing_ = 0;
     std::map<std::uint64_t, std::int64_t> held_;
+    bool has_accounts_ = false;
+    QueueAccount account_;
+    std::map<std::uint64_t, Backlog> backlogs_;
+    std::vector<DeadRange> dead_;
     bool replaces_ = false;
     QueueChange change_;
 };

@@ -9,6 +9,11 @@ namespace {
 
 constexpr std::uint8_t kQueueItem = 14;
 constexpr std::uint8_t kRangesItem = 15;
+constexpr std::uint8_t kAccountItem = 24;
+constexpr std::uint8_t kBacklogItem = 25;
+constexpr std::uint8_t kDeadItem = 26;
+// Sums of such numbers cannot overflow.
+constexpr std::int64_t kQueueCountMax = INT64_MAX / 2;
 
 void write_queue_number(ByteBuffer& bytes, std::int64_t number) {
     append_varint(bytes, static_cast<std::uint64_t>(number));
@@ -34,13 +39,70 @@ void read_queue_ranges(BigEndianReader& in, std::vector<QueueRange>& ranges) {
         mark.order = static_cast<LockOrder>(terms % kLockOrders);
     }
     const bool is_finished = mark.state == RecordState::kFinished;
-    if (is_finished != (mark.deliveries == 0)) in.fail();
+    const bool needs_delivery = mark.state == RecordState::kLocked || is_dying(mark.state);
+    if (mark.deliveries == 0 ? needs_delivery : is_finished) in.fail();
     std::int64_t end = 0;
     for (std::int64_t left = read_queue_number(in, INT32_MAX); left > 0 && !in.failed(); --left) {
         const std::int64_t first = end + read_queue_number(in, INT64_MAX - end);
         end = first + read_queue_number(in, INT64_MAX - first);
         if (end == first || (!is_finished && end - first > kWindowRecordsMax)) in.fail();
         ranges.push_back({first, end, mark});
+    }
+}
+
+void write_record_span(ByteBuffer& bytes, const RecordSpan& span) {
+    for (const std::int64_t number : {span.first, span.end - span.first, span.records})
+        write_queue_number(bytes, number);
+}
+
+RecordSpan read_record_span(BigEndianReader& in) {
+    const std::int64_t first = read_queue_number(in, INT64_MAX);
+    return {first, first + read_queue_number(in, INT64_MAX - first), read_queue_number(in, kQueueCountMax)};
+}
+
+void write_queue_accounts(const QueueChange& change, ByteBuffer& bytes) {
+    BigEndianWriter out{bytes};
+    if (const std::optional<QueueAccount>& account = change.account) {
+        out.u8(kAccountItem);
+        for (const std::int64_t number : {account->dropped, account->deleted, account->unreported})
+            write_queue_number(bytes, number);
+        write_record_span(bytes, account->lost);
+        for (const std::int64_t offset : {account->ordered_from, account->watched_from})
+            write_queue_number(bytes, offset + 1);
+    }
+    for (const auto& [key, backlog] : change.backlogs) {
+        out.u8(kBacklogItem);
+        out.u64(key);
+        write_record_span(bytes, backlog);
+        write_queue_number(bytes, backlog.is_closed ? 1 : 0);
+    }
+    if (change.dead_from == 0 && change.dead.empty()) return;
+    out.u8(kDeadItem);
+    write_queue_number(bytes, change.dead_from);
+    write_queue_number(bytes, std::ssize(change.dead));
+    for (const DeadRange& range : change.dead) {
+        write_queue_number(bytes, range.first);
+        write_queue_number(bytes, range.end - range.first);
+    }
+}
+
+QueueAccount read_queue_account(BigEndianReader& in) {
+    const auto count = [&in] { return read_queue_number(in, kQueueCountMax); };
+    const auto offset = [&in] { return read_queue_number(in, INT64_MAX) - 1; };
+    return {count(), count(), count(), read_record_span(in), offset(), offset()};
+}
+
+void read_queue_backlog(BigEndianReader& in, QueueChange& change) {
+    const std::uint64_t key = in.u64();
+    change.backlogs[key] = {read_record_span(in), read_queue_number(in, 1) == 1};
+}
+
+void read_dead_ranges(BigEndianReader& in, QueueChange& change) {
+    change.dead_from = read_queue_number(in, INT64_MAX);
+    for (std::int64_t left = read_queue_number(in, INT32_MAX); left > 0 && !in.failed(); --left) {
+        const std::int64_t first = read_queue_number(in, INT64_MAX);
+        change.dead.push_back({first, first + read_queue_number(in, INT64_MAX - first)});
+        if (change.dead.back().end == first) in.fail();
     }
 }
 
@@ -76,6 +138,7 @@ void encode_queue_items(const QueueChange& change, ByteBuffer& bytes) {
             write_queue_number(bytes, next->end - next->first);
         }
     }
+    write_queue_accounts(change, bytes);
 }
 
 Decoded decode_queue_items(ByteView bytes, QueueChange& change) {
@@ -83,9 +146,15 @@ Decoded decode_queue_items(ByteView bytes, QueueChange& change) {
     const auto text = [&in] { return std::string{as_text(in.bytes(in.u32()))}; };
     while (in.remaining() > 0) {
         if (const std::uint8_t type = in.u8(); type == kQueueItem)
-            change.head = {in.u64(), in.i64(), read_queue_number(in, INT64_MAX / 2), in.u32(), text(), text()};
+            change.head = {in.u64(), in.i64(), read_queue_number(in, kQueueCountMax), in.u32(), text(), text()};
         else if (type == kRangesItem)
             read_queue_ranges(in, change.ranges);
+        else if (type == kAccountItem)
+            change.account = read_queue_account(in);
+        else if (type == kBacklogItem)
+            read_queue_backlog(in, change);
+        else if (type == kDeadItem)
+            read_dead_ranges(in, change);
         else
             return type < kQueueItem ? Decoded::kMalformed : Decoded::kNewer;
     }

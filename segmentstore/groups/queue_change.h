@@ -5,6 +5,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -13,7 +14,7 @@
 
 namespace millrace::kafka::groups {
 
-// A window has at most so many unfinished records.
+// A window has at most so many records that have not failed.
 inline constexpr std::int64_t kWindowRecordsMax = 16'384;
 
 // The numbers are stored.
@@ -61,11 +62,52 @@ struct QueueHead {
     bool operator==(const QueueHead&) const = default;
 };
 
+// Some records that lie between two offsets.
+struct RecordSpan {
+    std::int64_t first = 0;
+    std::int64_t end = 0;
+    std::int64_t records = 0;  // an estimate once some of them are deleted
+    bool operator==(const RecordSpan&) const = default;
+};
+
+// The records of one key in this span were never delivered, although finished ranges cover them. An empty span
+// removes the backlog.
+struct Backlog : RecordSpan {
+    bool is_closed = false;  // later records of the key may be finished, so it cannot grow
+    bool operator==(const Backlog&) const = default;
+};
+
+// Every offset in it has had a record.
+struct DeadRange {
+    std::int64_t first = 0;
+    std::int64_t end = 0;
+    bool operator==(const DeadRange&) const = default;
+};
+
+struct QueueAccount {
+    std::int64_t dropped = 0;     // the dead records without a verdict, and without a letter of their own
+    std::int64_t deleted = 0;     // those of them that a deletion took
+    std::int64_t unreported = 0;  // those of them that no worker has reported
+    RecordSpan lost{};            // the deleted records whose letter is not written yet
+    // From here on, no finished record follows an unfinished one of its key. -1: the queue has no key order.
+    std::int64_t ordered_from = -1;
+    // The partition's end when the account began; earlier offsets may have lost their records before. -1: unknown.
+    std::int64_t watched_from = -1;
+    bool operator==(const QueueAccount&) const = default;
+};
+
 struct QueueChange {
-    bool is_empty() const { return !head && ranges.empty(); }
+    bool is_empty() const {
+        return !head && ranges.empty() && !account && backlogs.empty() && dead_from == 0 && dead.empty();
+    }
 
     std::optional<QueueHead> head{};
     std::vector<QueueRange> ranges{};  // a later one overwrites an earlier one
+    // The rest needs feature::kQueueAccounts.
+    std::optional<QueueAccount> account{};
+    std::map<std::uint64_t, Backlog> backlogs{};  // by the hashes of their keys
+    std::int64_t dead_from = 0;                   // forgets the dead records before it, and precedes `dead`
+    std::vector<DeadRange> dead{};
     bool operator==(const QueueChange&) const = default;
 };
 

@@ -4,9 +4,17 @@
 #include <algorithm>
 #include <string_view>
 
+#include "common/model/routing_hash.h"
 #include "common/runtime/mutant.h"
 
 namespace millrace::kafka::groups {
+namespace {
+
+constexpr std::size_t kShownKeyBytes = 256;
+
+}  // namespace
+
+std::uint64_t key_hash(ByteView key) { return murmur3_x64_128(key, 0); }
 
 Record Window::Slot::record() const {
     ByteView rest{bytes.get(), size};
@@ -19,73 +27,79 @@ Record Window::Slot::record() const {
 }
 
 Window::Window(Queue& queue, ShareSettings settings, Time now) : queue_{queue}, settings_{settings} {
+    failed_until_ = queue_.end_of_runs();
+    for (const auto& [key, backlog] : queue_.backlogs()) review(key);
     configure(std::move(settings));
     restart_times(now);
 }
 
 void Window::configure(ShareSettings settings) {
-    if (settings.is_ordered != settings_.is_ordered || settings.is_committed != settings_.is_committed) {
-        while (!slots_.empty()) erase(std::prev(slots_.end()));
-        filled_ = 0;
-    }
+    const bool reads_anew =
+        settings.is_ordered != settings_.is_ordered || settings.is_committed != settings_.is_committed;
+    if (reads_anew) forget_from(0);
     settings_ = std::move(settings);
-    if (!settings_.dead_letters.empty() || queue_.dying() == 0) return;
-    for (const Queue::Run& run : queue_.runs()) {
-        if (is_dying(run.mark.state)) give_up(run, RecordState::kFinished);
-    }
+    follow_order(reads_anew);
+    relist();
+    if (settings_.dead_letters.empty()) end_dying();
 }
+
+std::size_t Window::capacity() const { return std::clamp<std::size_t>(limit_ / 2 / kSlotWeight, 4, kWindowRecordsMax); }
 
 bool Window::has_room(std::size_t quarters) const {
-    return slots_.empty() || (slots_.size() < kWindowRecordsMax / 4 * quarters && weight() < limit_ / 4 * quarters &&
-                              (keeps_bytes_ || sizes_ < kWindowBytesMax));
+    if (!keeps_bytes_ && sizes_ >= kWindowBytesMax) return false;
+    return counted_ < capacity() / 4 * quarters && (!keeps_bytes_ || usual_sizes_ <= limit_ / 8 * quarters);
 }
 
-std::optional<std::int64_t> Window::lacking() const {
-    if (!needed_.empty()) return *needed_.begin();
-    if (unread_.empty() || !keeps_bytes_) return std::nullopt;
-    // The later records of its key may have filled the window.
-    const bool is_oldest = ready_.empty() || (*unread_.begin() < ready_.begin()->first && weight() < limit_ * 3 / 2);
-    return is_oldest || weight() < limit_ / 4 * 3 ? std::optional{*unread_.begin()} : std::nullopt;
+// The records that must wait leave some room for those that workers can take.
+bool Window::fits(const Slot& slot) const {
+    const bool is_urgent = slot.lane == kUsual || needed_.contains(slot.offset);
+    return keeps_bytes_ && bytes_ + slot.size <= limit_ / 4 * (is_urgent ? 3 : 2);
 }
 
-bool Window::offer(std::int64_t& cursor, std::int64_t offset, const Record& record, bool has_log_time) {
-    if (offset < cursor) return true;
-    pass(cursor, offset);
-    if (offset < filled_) {
-        cursor = offset + 1;
-        const auto found = slots_.find(offset);
-        if (found == slots_.end() || found->second.bytes || found->second.is_deleted) return true;
-        Slot& slot = found->second;
-        const bool is_useful = unread_.contains(offset) ? ready_.empty() || weight() < limit_ * 3 / 2
-                                                        : slot.deliveries == 0 && weight() < limit_;
-        if (!needed_.contains(offset) && !(is_useful && keeps_bytes_)) return true;
-        unlist(slot);
-        keep(slot, record);
-        list(slot);
-        return true;
+std::optional<Window::Lack> Window::lacking(bool may_pay) const {
+    if (!keeps_bytes_) return std::nullopt;
+    const auto lack_of = [&](const Slot& slot, bool is_next) -> std::optional<Lack> {
+        if (fits(slot)) return Lack{slot.offset};
+        if (!is_next || !may_pay) return std::nullopt;
+        return Lack{slot.offset, std::max<std::size_t>(slot.size, 1)};
+    };
+    if (const auto lack = needed_.empty() ? std::nullopt : lack_of(slots_.at(*needed_.begin()), true)) return lack;
+    for (const Lane lane : {kUsual, kFailedOften, kCrashed}) {
+        const Waiting& waiting = lanes_[lane];
+        const auto next = next_in(waiting.unread, lane);
+        if (next == waiting.unread.end() || room_in(lane) == 0) continue;
+        const bool is_next = waiting.ready.empty() || (lane == kUsual && next->first < waiting.ready.begin()->first);
+        if (const auto lack = lack_of(*next->second, is_next)) return lack;
     }
-    const Mark mark = queue_.mark_at(offset);
-    if (mark.state != RecordState::kFinished && !has_room()) return false;
-    cursor = filled_ = offset + 1;
-    if (mark.state == RecordState::kFinished) return true;
-    Slot& slot = add(offset, mark);
-    slot.timestamp = record.timestamp;
-    slot.has_log_time = has_log_time;
-    keep(slot, record);
-    if (!keeps_bytes_) drop(slot);
-    if (settings_.is_ordered && record.key) {
-        Chain& chain = chains_[slot.key.emplace(std::hash<std::string_view>{}(as_text(*record.key)))];
-        slot.before = std::exchange(chain.last, &slot);
-        (slot.before != nullptr ? slot.before->behind : chain.first) = &slot;
-        ++chain.size;
+    if (due_backlogs_.empty() || due_backlogs_.begin()->first >= filled()) return std::nullopt;
+    if (!has_room(3) && !lanes_[kUsual].is_empty()) return std::nullopt;
+    return Lack{due_backlogs_.begin()->first};
+}
+
+bool Window::offer(Read& read, std::int64_t offset, const Record& record, bool has_log_time) {
+    if (offset < read.cursor) return true;
+    pass(read, offset);
+    if (offset == shown_key_.offset) {
+        shown_key_ = {offset, true};
+        if (record.key) shown_key_.key = as_text(*record.key).substr(0, kShownKeyBytes);
     }
-    list(slot);
+    if (const auto found = offset < filled_ ? slots_.find(offset) : slots_.end(); found != slots_.end()) {
+        if (!found->second.bytes && !found->second.is_deleted) keep_if_useful(read, found->second, record);
+    } else if (const Mark mark = queue_.mark_at(offset); offset < filled_ || mark.state == RecordState::kFinished) {
+        filled_ = std::max(filled_, offset + 1);
+        if (recall(read, offset, record)) admit(read, offset, {}, record, has_log_time);
+    } else if (mark != Mark{} || !extend_backlog(read, offset, record)) {
+        if (!has_room() && !has_failed(mark)) return false;
+        filled_ = offset + 1;
+        admit(read, offset, mark, record, has_log_time);
+    }
+    read.cursor = offset + 1;
     return true;
 }
 
-void Window::pass(std::int64_t& cursor, std::int64_t end) {
-    if (end <= cursor) return;
-    const std::int64_t first = std::exchange(cursor, end);
+void Window::pass(Read& read, std::int64_t end) {
+    if (end <= read.cursor) return;
+    const std::int64_t first = std::exchange(read.cursor, end);
     for (const Queue::Run& run : queue_.runs(filled_, end)) {
         for (std::int64_t offset = run.first; offset < run.end && run.mark.state != RecordState::kFinished; ++offset) {
             add(offset, run.mark);
@@ -98,9 +112,11 @@ void Window::pass(std::int64_t& cursor, std::int64_t end) {
     for (auto one = slots_.lower_bound(first); one != slots_.end() && one->first < end; ++one) {
         unlist(one->second);
         drop(one->second);
+        needed_.erase(one->first);
         one->second.is_deleted = true;
         list(one->second);
     }
+    if (shown_key_.offset >= first && shown_key_.offset < end) shown_key_ = {};
     finish_deleted(first, end);
     // The next finish would do this too, but none may come.
     const std::int64_t behind = slots_.empty() ? 0 : slots_.rbegin()->first + 1;
@@ -115,12 +131,18 @@ const Window::Slot* Window::need(std::int64_t offset) {
     return nullptr;
 }
 
-void Window::drop_bytes() {
-    for (auto& [offset, slot] : slots_) {
-        if (!slot.bytes) continue;
-        unlist(slot);
-        drop(slot);
-        list(slot);
+bool Window::has_bytes(std::int64_t offset) const {
+    const auto found = slots_.find(offset);
+    return found != slots_.end() && found->second.bytes;
+}
+
+void Window::drop_bytes(std::int64_t first, std::int64_t end) {
+    if (shown_key_.offset >= first && shown_key_.offset < end) shown_key_ = {shown_key_.offset};
+    for (auto one = slots_.lower_bound(first); one != slots_.end() && one->first < end; ++one) {
+        if (!one->second.bytes) continue;
+        unlist(one->second);
+        drop(one->second);
+        list(one->second);
     }
 }
 
@@ -129,16 +151,66 @@ void Window::set_limit(std::size_t bytes, bool keeps_bytes) {
     // The limit follows the number of windows, which changes all the time.
     if (bytes <= limit_ && bytes >= limit_ / 4 * 3) return;
     if (std::exchange(limit_, bytes) < bytes) return;
-    while (slots_.size() > 1 && weight() > limit_) {
-        filled_ = slots_.rbegin()->first;
-        erase(std::prev(slots_.end()));
-    }
+    while (counted_ > capacity()) forget_from(slots_.rbegin()->first);
+    for (auto one = slots_.rbegin(); bytes_ > limit_ / 4 * 3; ++one) drop_bytes(one->first, one->first + 1);
     chains_.rehash(0);
+}
+
+std::optional<Queue::Run> Window::worst() const {
+    std::optional<Queue::Run> found;
+    if (queue_.failed() == 0) return found;
+    for (const Queue::Run& run : queue_.runs()) {
+        if (has_failed(run.mark) && !is_dying(run.mark.state) &&
+            (!found || run.mark.deliveries > found->mark.deliveries))
+            found = run;
+    }
+    return found;
+}
+
+void Window::want_key(std::int64_t offset) {
+    if (offset != shown_key_.offset) shown_key_ = {offset};
+}
+
+std::optional<std::int64_t> Window::lacking_key() const {
+    const auto found = shown_key_.is_read ? slots_.end() : slots_.find(shown_key_.offset);
+    return found == slots_.end() || found->second.is_deleted ? std::nullopt : std::optional{found->first};
+}
+
+std::optional<std::string> Window::key_of(std::int64_t offset) const {
+    return offset == shown_key_.offset ? shown_key_.key : std::nullopt;
 }
 
 Window::Slot& Window::add(std::int64_t offset, const Mark& mark) {
     Slot slot{.offset = offset, .deliveries = mark.deliveries, .state = mark.state};
+    if (slot.has_failed()) {
+        failed_until_ = std::max(failed_until_, offset + 1);
+        // Nothing says how its earlier locks have ended, and it gets no further try.
+        if (is_last_try(slot)) slot.lapses = 1;
+    } else {
+        ++counted_;
+    }
     return slots_.emplace_hint(slots_.end(), offset, std::move(slot))->second;
+}
+
+void Window::admit(const Read& read, std::int64_t offset, const Mark& mark, const Record& record, bool has_log_time) {
+    Slot& slot = add(offset, mark);
+    slot.timestamp = record.timestamp;
+    slot.has_log_time = has_log_time;
+    slot.offset_delta = record.offset_delta;
+    if (settings_.is_ordered && record.key) link(slot, key_hash(*record.key));
+    keep_if_useful(read, slot, record);
+}
+
+void Window::link(Slot& slot, std::uint64_t key) {
+    Chain& chain = chains_[slot.key.emplace(key)];
+    // A record from a closed backlog precedes the later ones of its key.
+    for (slot.before = chain.last; slot.before != nullptr && slot.before->offset > slot.offset;)
+        slot.behind = std::exchange(slot.before, slot.before->before);
+    (slot.before != nullptr ? slot.before->behind : chain.first) = &slot;
+    (slot.behind != nullptr ? slot.behind->before : chain.last) = &slot;
+    if (slot.behind != nullptr) unlist(*slot.behind);
+    if (++chain.size > 1) ++followers_;
+    review(key);
 }
 
 Window::Place Window::erase(Place place) {
@@ -146,51 +218,90 @@ Window::Place Window::erase(Place place) {
     unlist(slot);
     drop(slot);
     sizes_ -= slot.size;
+    if (!slot.has_failed()) --counted_;
+    if (slot.is_isolated) --isolated_;
+    needed_.erase(slot.offset);
     barriers_.erase(slot.offset);
+    if (slot.offset == shown_key_.offset) shown_key_ = {};
     if (slot.key) {
         const auto chain = chains_.find(*slot.key);
         (slot.before != nullptr ? slot.before->behind : chain->second.first) = slot.behind;
         (slot.behind != nullptr ? slot.behind->before : chain->second.last) = slot.before;
-        if (--chain->second.size == 0) chains_.erase(chain);
+        if (--chain->second.size == 0)
+            chains_.erase(chain);
+        else
+            --followers_;
         if (slot.behind != nullptr) list(*slot.behind);
+        review(*slot.key);
     }
     return slots_.erase(place);
 }
 
+void Window::forget_from(std::int64_t offset) {
+    while (!slots_.empty() && slots_.rbegin()->first >= offset) erase(std::prev(slots_.end()));
+    filled_ = std::min(filled_, offset);
+}
+
 void Window::list(Slot& slot) {
     if (is_dying(slot.state)) dying_.insert(slot.offset);
-    if (slot.state != RecordState::kWaiting || slot.is_deleted) return;
+    if (slot.state != RecordState::kWaiting || slot.is_deleted || slot.lane != kNoLane) return;
     if (slot.before != nullptr && !MR_MUTANT("queues.two_records_of_a_key")) return;
-    if (slot.bytes)
-        ready_.emplace_hint(ready_.end(), slot.offset, &slot);
-    else
-        unread_.insert(unread_.end(), slot.offset);
+    if (slot.key) {
+        const Backlog* const backlog = queue_.backlog(*slot.key);
+        if ((backlog != nullptr && backlog->first <= slot.offset) || (is_held_ && is_held_(slot.offset, *slot.key)))
+            return;
+    }
+    Waiting& waiting = lanes_[slot.lane = lane_of(slot)];
+    auto& records = slot.bytes ? waiting.ready : waiting.unread;
+    records.emplace_hint(records.end(), slot.offset, &slot);
+    if (slot.lane == kUsual) usual_sizes_ += slot.size;
+    if (slot.deliveries >= kUsualDeliveryLimit) ++failing_ready_;
 }
 
-void Window::unlist(const Slot& slot) {
-    if (!slot.bytes) needed_.erase(slot.offset);
+void Window::unlist(Slot& slot) {
     if (is_dying(slot.state)) dying_.erase(slot.offset);
-    if (slot.state != RecordState::kWaiting) return;
-    if (!slot.bytes)
-        unread_.erase(slot.offset);
-    else if (!ready_.empty() && ready_.begin()->second == &slot)
-        ready_.erase(ready_.begin());
-    else
-        ready_.erase(slot.offset);
+    const Lane lane = std::exchange(slot.lane, kNoLane);
+    if (lane == kNoLane) return;
+    auto& records = slot.bytes ? lanes_[lane].ready : lanes_[lane].unread;
+    records.erase(records.begin()->second == &slot ? records.begin() : records.find(slot.offset));
+    if (lane == kUsual) usual_sizes_ -= slot.size;
+    if (slot.deliveries >= kUsualDeliveryLimit) --failing_ready_;
 }
 
-void Window::keep(Slot& slot, const Record& record) {
+void Window::relist() {
+    for (auto& [offset, slot] : slots_) {
+        unlist(slot);
+        list(slot);
+    }
+}
+
+// Also lists the slot. REQUIRES: it has no bytes.
+void Window::keep_if_useful(const Read& read, Slot& slot, const Record& record) {
     const ByteView key = record.key.value_or(ByteView{});
     const ByteView value = record.value.value_or(ByteView{});
     const std::size_t size = key.size() + value.size() + record.headers.bytes.size();
+    unlist(slot);
     sizes_ += size - std::exchange(slot.size, static_cast<std::uint32_t>(size));
-    bytes_ += size;
-    slot.key_size = record.key ? static_cast<std::int32_t>(key.size()) : -1;
-    slot.value_size = record.value ? static_cast<std::int32_t>(value.size()) : -1;
     slot.headers = record.headers.count;
-    slot.bytes = std::make_unique_for_overwrite<std::byte[]>(size);
-    std::byte* at = slot.bytes.get();
-    for (const ByteView part : {key, value, record.headers.bytes}) at = std::copy(part.begin(), part.end(), at);
+    // Most records fit whatever their lane, and so are listed only once.
+    if (!fits(slot) || slot.has_failed()) list(slot);
+    const Slot& first = slot.before == nullptr ? slot : *chains_.at(*slot.key).first;
+    // After a failover, the holder of a lock asks for its record again.
+    const bool comes_soon = slot.lane != kNoLane || (slot.state == RecordState::kWaiting && !first.has_failed()) ||
+                            (slot.state == RecordState::kLocked && slot.offset + 1 == filled_);
+    const bool is_useful =
+        comes_soon || needed_.contains(slot.offset) || (is_dying(slot.state) && settings_.copies_dead);
+    if ((is_useful && fits(slot)) || (read.is_paid && slot.offset == read.first)) {
+        unlist(slot);
+        needed_.erase(slot.offset);
+        bytes_ += size;
+        slot.key_size = record.key ? static_cast<std::int32_t>(key.size()) : -1;
+        slot.value_size = record.value ? static_cast<std::int32_t>(value.size()) : -1;
+        slot.bytes = std::make_unique_for_overwrite<std::byte[]>(size);
+        std::byte* at = slot.bytes.get();
+        for (const ByteView part : {key, value, record.headers.bytes}) at = std::copy(part.begin(), part.end(), at);
+    }
+    list(slot);
 }
 
 void Window::drop(Slot& slot) {
@@ -202,12 +313,12 @@ void Window::finish_deleted(std::int64_t first, std::int64_t end) {
     for (auto next = slots_.lower_bound(first); next != slots_.end() && next->first < end;) {
         const Slot& slot = (next++)->second;
         if (!slot.is_deleted || slot.state == RecordState::kLocked || is_dying(slot.state)) continue;
-        ++deleted_;
+        lose({slot.offset, slot.offset + 1, 1});
         finish(slot.offset, slot.offset + 1);
     }
 }
 
-// The range grows over the offsets without records around it, so that finished runs merge.
+// The range grows over the offsets without slots around it, so that finished runs merge.
 void Window::finish(std::int64_t first, std::int64_t end) {
     auto next = slots_.lower_bound(first);
     if (first <= filled_) first = next == slots_.begin() ? 0 : std::prev(next)->first + 1;

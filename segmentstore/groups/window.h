@@ -1,17 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The oldest unfinished records of a queue, and the rules by which they are locked and finished
+// The unfinished records of a queue that may come next, and the rules by which they are locked and finished
 // (docs/internals/decisions/queues.md). A window is a cache: a new one reads the same records again.
-// Pure. Lifetime: the queue must exist during each call, and nothing else may change its runs.
+// Pure. Lifetime: the queue must exist during each call, and nothing else may change its runs or its backlogs.
 #pragma once
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
 #include <set>
-#include <span>
+#include <string>
 #include <unordered_map>
 #include <utility>
 #include <vector>
@@ -24,16 +26,34 @@ namespace millrace::kafka::groups {
 
 inline constexpr std::size_t kWindowBytesMax = std::size_t{8} << 20;
 
+// It is stored with a backlog. Keys with the same hash count as one.
+std::uint64_t key_hash(ByteView key);
+
 class Window {
 public:
-    // The numbers up to kRenew are Kafka's. kReturn is a release without a pause, which no worker has asked for.
-    enum class Outcome : std::int8_t { kGap = 0, kAccept = 1, kRelease = 2, kReject = 3, kRenew = 4, kReturn = 5 };
+    // The numbers up to kRenew are Kafka's.
+    enum class Outcome : std::int8_t {
+        kGap = 0,
+        kAccept = 1,
+        kRelease = 2,
+        kReject = 3,
+        kRenew = 4,
+        kReturn = 5,       // the worker has ended in order, without a verdict
+        kUndelivered = 6,  // the record is not to blame, so the delivery does not count
+        kLapse = 7,        // the lock has expired, or its connection is lost; the record may have crashed the worker
+    };
+    // A record that could be locked waits in one of these.
+    enum Lane : std::uint8_t {
+        kUsual,
+        kFailedOften,  // such records come in smaller replies, and take turns
+        kCrashed,      // its locks keep lapsing, so it comes alone
+        kNoLane,
+    };
 
     struct Slot {
         // REQUIRES: it has bytes.
         Record record() const;
-        // It may have crashed workers, and must not take other records with it again.
-        bool travels_alone() const { return state == RecordState::kWaiting && deliveries >= 2; }
+        bool has_failed() const { return groups::has_failed({state, deliveries}); }
 
         std::int64_t offset = 0;
         std::int64_t timestamp = kNoTimestamp;
@@ -45,8 +65,12 @@ public:
         std::int32_t key_size = -1;
         std::int32_t value_size = -1;
         std::int32_t headers = 0;
+        std::int32_t offset_delta = 0;  // in its stored batch
         std::int16_t deliveries = 0;
         RecordState state = RecordState::kWaiting;
+        Lane lane = kNoLane;
+        std::uint8_t lapses = 0;   // since its last release; it is not stored
+        bool is_isolated = false;  // it was locked in the lane kCrashed
         bool has_log_time = false;
         bool is_deleted = false;  // only its lock or its dead letter is left
     };
@@ -66,56 +90,117 @@ public:
 
     // ---- window.cc: the records ----
 
-    // The window has all unfinished records before this offset.
+    // A read begins at filled() or before. It offers each record from there on, and ends, without a suspension.
+    struct Read {
+        std::int64_t first = 0;
+        // The caller has memory for the record at `first`, so the window keeps its bytes even beyond the limit.
+        bool is_paid = false;
+        std::int64_t cursor = first;
+        std::set<std::uint64_t> passed_keys{};  // it has passed a record of their backlogs
+    };
+    struct Lack {
+        std::int64_t offset = 0;
+        std::size_t unpaid_bytes = 0;  // above 0 if only a read that has paid for them helps
+    };
+
+    // Each unfinished record before this offset is in the window, or in a backlog.
     std::int64_t filled() const { return queue_.next_unfinished(filled_); }
-    // Whether it uses less than so many quarters of its limits.
+    // Whether it uses less than so many quarters of its limits. Records that have failed do not count.
     bool has_room(std::size_t quarters = 4) const;
-    // The offset of the first record whose bytes must be read again.
-    std::optional<std::int64_t> lacking() const;
-    // A read begins with a cursor of at most filled(), and offers each record from there on, without a suspension.
+    // Where a read must begin that brings a record for a worker, before filled().
+    std::optional<Lack> lacking(bool may_pay = true) const;
     // Returns false if the window has no room for this one.
-    bool offer(std::int64_t& cursor, std::int64_t offset, const Record& record, bool has_log_time = false);
+    bool offer(Read& read, std::int64_t offset, const Record& record, bool has_log_time = false);
     // No record lies between the cursor and `end`.
-    void pass(std::int64_t& cursor, std::int64_t end);
+    void pass(Read& read, std::int64_t end);
     // Returns the record if it has bytes or is deleted. Otherwise lacking() will name it, if it lies in the window.
     const Slot* need(std::int64_t offset);
-    void drop_bytes();
-    // Without `keeps_bytes`, the window only serves a status.
+    bool has_bytes(std::int64_t offset) const;
+    void drop_bytes(std::int64_t first = 0, std::int64_t end = INT64_MAX);
+    // Slots take up to half of `bytes`, and their records three quarters. Without `keeps_bytes`, the window only serves
+    // a status.
     void set_limit(std::size_t bytes, bool keeps_bytes);
-    std::size_t weight() const { return slots_.size() * kSlotWeight + bytes_; }
+    // Without the slots of records that have failed, for which the queue pays.
+    std::size_t weight() const { return counted_ * kSlotWeight + bytes_; }
     std::size_t size() const { return slots_.size(); }
-    // Counts the unfinished records that have turned out to be deleted, since the last call.
-    std::int64_t take_deleted() { return std::exchange(deleted_, 0); }
+
+    // The unfinished record with the most deliveries, if one has failed.
+    std::optional<Queue::Run> worst() const;
+    // Makes the next read that passes this record keep the start of its key.
+    void want_key(std::int64_t offset);
+    // The offset that a read must pass for that.
+    std::optional<std::int64_t> lacking_key() const;
+    std::optional<std::string> key_of(std::int64_t offset) const;
+
+    // ---- window_backlogs.cc: the keys with more records than the window keeps ----
+
+    // If the window is full and has nothing for a worker, it moves the later records of each key into its backlog.
+    void make_room();
+    // Whether more reads could still bring a record for a worker.
+    bool may_find_more(std::int64_t partition_end) const;
+    void end_read(const Read& read);
+    std::int64_t backlog_records() const;
+
+    // In key order, the first unfinished record of a key is not ready while this holds. Call it again when the answer
+    // may have changed. An empty function holds nothing.
+    void hold(std::function<bool(std::int64_t offset, std::uint64_t key)> is_held);
+    struct Keys {
+        std::vector<std::pair<std::int64_t, std::uint64_t>> firsts;  // ascending; no record of the key lies earlier
+        std::int64_t known_until = 0;                                // any key may have one from here on
+    };
+    // The keys with unfinished records before `end`. REQUIRES: key order.
+    Keys unfinished_keys(std::int64_t end) const;
+    // The record behind which most others wait, and their number; or null.
+    std::pair<const Slot*, std::size_t> blocker() const;
 
     // ---- window_locks.cc: the rules ----
 
     // A lock that was given in another order may have overtaken any record, so none is ready until it ends.
     bool awaits_older_locks() const { return settings_.is_ordered && queue_.locked(order()) < queue_.locked(); }
+    // Without spare memory, the queue remembers no more dead records, and lets no more records fail if many have.
+    void set_spare_memory(bool has_spare) { has_spare_memory_ = has_spare; }
+    bool has_too_many_failed() const;
     // How many records could be locked now.
     std::size_t ready() const;
-    // The oldest of them. Only the first of a reply may exceed `bytes_max`, or travel alone.
-    Slots choose(std::size_t records_max, std::size_t bytes_max, bool begins_reply = true) const;
+    // Like ready(), but with the records that lack their bytes, beyond the limit on locks, and without failing ones.
+    std::size_t unblocked() const;
+    // The failing records whose pause has ended.
+    std::size_t failing_ready() const { return failing_ready_; }
+    // The next of them. Only the first of a reply may exceed `bytes_max`, or travel alone. With `completes_batch`,
+    // records from the stored batch of the last one may exceed `records_max`.
+    Slots choose(std::size_t records_max, std::size_t bytes_max, bool begins_reply = true,
+                 bool completes_batch = false) const;
+    // It may crash its worker or die now, and must not take other records with it.
+    bool travels_alone(const Slot& slot) const;
     // Appends batches with exactly these records. REQUIRES: they have bytes.
     static void write(const Slots& slots, ByteBuffer& out);
     // REQUIRES: choose() has just returned the slots, or they are the holder's already.
     std::vector<QueueRange> lock(const Slots& slots, std::uint64_t holder, Time now);
-    // Affects only the holder's locks between the offsets, and returns their number.
-    std::int64_t settle(std::uint64_t holder, std::int64_t first, std::int64_t end, Outcome outcome, Time now);
-    // The oldest dying records whose letters can be written now.
-    Slots next_letters(std::size_t bytes_max);
-    // Finishes a dying record.
-    void bury(std::int64_t offset);
+    // Affects only the holder's locks between the offsets, and returns their number. Only kUndelivered takes a pause.
+    std::int64_t settle(std::uint64_t holder, std::int64_t first, std::int64_t end, Outcome outcome, Time now,
+                        Time pause = {});
 
     // Nothing expires before due(). Call expire() then.
     Time due() const { return due_; }
     void expire(Time now);
     void restart_times(Time now);
 
-    // Like ready(), but with the records that lack their bytes, and beyond the limit on locks.
-    std::size_t unblocked() const;
     const Slot* oldest() const { return slots_.empty() ? nullptr : &slots_.begin()->second; }
-    // The record behind which most others wait, and their number; or null.
-    std::pair<const Slot*, std::size_t> blocker() const;
+
+    // ---- window_dead.cc: the records that no worker has accepted ----
+
+    // The oldest dying records, with or without their bytes. Only the first may exceed `bytes_max`.
+    Slots dying(std::size_t bytes_max) const;
+    // Finishes a dying record, once its letter is stored.
+    void bury(std::int64_t offset);
+    // The partition has lost all records before `start`.
+    void truncate(std::int64_t start);
+    // Counts unfinished records as dead that a deletion has taken. The window does so itself for those that it knows.
+    void lose(const RecordSpan& span);
+    // The letter about this value of QueueAccount::lost is stored.
+    void bury_lost(const RecordSpan& span);
+    // Gives the oldest dead records to the workers again, in at most so many ranges. Returns their number.
+    std::int64_t retry(std::size_t ranges_max);
 
 private:
     struct Chain {
@@ -123,41 +208,96 @@ private:
         Slot* last = nullptr;
         std::size_t size = 0;
     };
+    struct Waiting {
+        bool is_empty() const { return ready.empty() && unread.empty(); }
+
+        std::map<std::int64_t, const Slot*> ready;
+        std::map<std::int64_t, const Slot*> unread;  // they would be ready with their bytes
+        std::int64_t turn = 0;                       // the next reply begins here, or else at the oldest
+    };
+    struct ShownKey {
+        std::int64_t offset = -1;
+        bool is_read = false;
+        std::optional<std::string> key{};
+    };
     using Place = std::map<std::int64_t, Slot>::iterator;
 
+    std::size_t capacity() const;
     Slot& add(std::int64_t offset, const Mark& mark);
+    void admit(const Read& read, std::int64_t offset, const Mark& mark, const Record& record, bool has_log_time);
+    void link(Slot& slot, std::uint64_t key);
     Place erase(Place place);
+    // The window must read the records from this offset on again.
+    void forget_from(std::int64_t offset);
     // Call unlist() before a change of a slot, and list() after it.
     void list(Slot& slot);
-    void unlist(const Slot& slot);
-    void keep(Slot& slot, const Record& record);
+    void unlist(Slot& slot);
+    void relist();
+    bool fits(const Slot& slot) const;
+    void keep_if_useful(const Read& read, Slot& slot, const Record& record);
     void drop(Slot& slot);
     // Finishes the deleted records between the offsets that are neither locked nor dying.
     void finish_deleted(std::int64_t first, std::int64_t end);
     void finish(std::int64_t first, std::int64_t end);
+
+    void follow_order(bool has_changed);
+    std::size_t share_of_key() const;
+    void set_backlog(std::uint64_t key, Backlog backlog);
+    // Call this after a change of the key's chain.
+    void review(std::uint64_t key);
+    // Both return whether the record has moved: into its key's backlog, or out of it.
+    bool extend_backlog(Read& read, std::int64_t offset, const Record& record);
+    bool recall(Read& read, std::int64_t offset, const Record& record);
+
     void change(const Queue::Run& run);
-    void give_up(Queue::Run run, RecordState cause);
+    void fail(const Queue::Run& run, Outcome outcome, Time now);
+    bool is_last_try(const Slot& slot) const;
+    // From so many deliveries on, a record comes in smaller replies.
+    int small_replies_from() const;
+    Lane lane_of(const Slot& slot) const;
+    std::size_t room_in(Lane lane) const;
+    // The record whose turn it is, before the barrier; or the end.
+    std::map<std::int64_t, const Slot*>::const_iterator next_in(const std::map<std::int64_t, const Slot*>& records,
+                                                                Lane lane) const;
     LockOrder order() const;
     Time length_of(const Mark& lock) const;
     Time pause_after(std::int16_t deliveries) const;
-    std::int64_t barrier() const { return barriers_.empty() ? INT64_MAX : *barriers_.begin(); }
+    std::int64_t barrier() const;
+
+    void give_up(const Queue::Run& run, RecordState cause);
+    void finish_dead(std::int64_t first, std::int64_t end);
+    void count_dead(std::int64_t records);
+    // Call this when the group has no topic for dead letters.
+    void end_dying();
 
     Queue& queue_;
     ShareSettings settings_;
     std::map<std::int64_t, Slot> slots_;
     std::unordered_map<std::uint64_t, Chain> chains_;
-    std::map<std::int64_t, const Slot*> ready_;
-    std::set<std::int64_t> unread_;  // they would be ready with their bytes
+    std::array<Waiting, kNoLane> lanes_;
     std::set<std::int64_t> needed_;  // see need()
     std::set<std::int64_t> dying_;
     // These locked records were deleted before the window learned their keys, so any later record may have the same.
     std::set<std::int64_t> barriers_;
+    // The backlogs that have the first unfinished record of their key, by their first offsets.
+    std::set<std::pair<std::int64_t, std::uint64_t>> due_backlogs_;
+    std::function<bool(std::int64_t, std::uint64_t)> is_held_;
+    ShownKey shown_key_;
     std::int64_t filled_ = 0;
+    std::size_t counted_ = 0;    // the slots of records that have not failed
+    std::size_t followers_ = 0;  // the slots behind another one of their key
     std::size_t bytes_ = 0;
-    std::size_t sizes_ = 0;  // also of the records without bytes
+    std::size_t sizes_ = 0;        // also of the records without bytes
+    std::size_t usual_sizes_ = 0;  // likewise, in the lane kUsual
     std::size_t limit_ = kWindowBytesMax;
     bool keeps_bytes_ = true;
-    std::int64_t deleted_ = 0;
+    bool has_spare_memory_ = true;
+    std::int64_t failed_until_ = 0;  // no later record has failed
+    std::size_t failing_ready_ = 0;
+    std::size_t small_reply_ = 256;  // it halves with each such reply, and grows with each accepted record
+    int usual_replies_owed_ = 0;     // before the next one with failing records
+    std::size_t isolated_ = 0;       // see Slot::is_isolated
+    std::size_t isolated_max_ = 1;
     Time due_ = Time::max();
 };
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The part of the window that locks, releases and gives up records.
+// The part of the window that chooses, locks and releases records.
 #include <algorithm>
 
 #include "common/kafka/batch_builder.h"
@@ -12,9 +12,15 @@ namespace {
 
 // A larger record leaves memory at its delivery. A smaller one stays, because reading it again expands a whole batch.
 constexpr std::size_t kKeptAfterDelivery = 1024;
-// Each expiry walks all runs.
+// Each expiry walks all runs, so it waits this long for the next, and as long again for each thousand runs.
 constexpr Time kExpiryGrain{10};
-constexpr std::size_t kLetterHeadBytes = 512;
+// For a group that has neither a pause nor a limit of its own.
+constexpr Time kFirstFailingPause{1000};
+constexpr Time kStaggerMax{30'000};
+// A failing record may take long each time, so most replies belong to the others.
+constexpr int kUsualRepliesForEachFailing = 16;
+// So many records of a queue may fail, however short memory is.
+constexpr std::int64_t kFailedAnyway = 256;
 
 bool has_time(RecordState state) { return state == RecordState::kLocked || state == RecordState::kPaused; }
 
@@ -27,36 +33,90 @@ LockOrder Window::order() const {
 
 Time Window::length_of(const Mark& lock) const { return std::max<Time>(lock.length, settings_.lock); }
 
+bool Window::has_too_many_failed() const { return !has_spare_memory_ && queue_.failed() > kFailedAnyway; }
+
+std::int64_t Window::barrier() const {
+    return std::min(barriers_.empty() ? INT64_MAX : *barriers_.begin(),
+                    has_too_many_failed() ? failed_until_ : INT64_MAX);
+}
+
+bool Window::is_last_try(const Slot& slot) const {
+    return settings_.delivery_limit > 0 && slot.deliveries + 1 >= settings_.delivery_limit;
+}
+
+int Window::small_replies_from() const {
+    return settings_.delivery_limit == 0 ? kUsualDeliveryLimit : std::max(2, (settings_.delivery_limit + 1) / 2);
+}
+
+Window::Lane Window::lane_of(const Slot& slot) const {
+    if (slot.deliveries == 0) return kUsual;
+    if (slot.lapses >= (is_last_try(slot) ? 1 : 2) && !MR_MUTANT("queues.crash_in_company")) return kCrashed;
+    return slot.deliveries >= std::min<int>(small_replies_from(), kUsualDeliveryLimit) ? kFailedOften : kUsual;
+}
+
+bool Window::travels_alone(const Slot& slot) const {
+    return slot.lane == kCrashed || (slot.lane == kFailedOften && is_last_try(slot));
+}
+
+// One process may hold the records of several replies, so a reply of its own does not isolate a record.
+std::size_t Window::room_in(Lane lane) const {
+    if (lane != kCrashed) return SIZE_MAX;
+    const std::size_t most = settings_.delivery_limit == 0 ? isolated_max_ : 1;
+    return most - std::min(most, isolated_);
+}
+
+std::map<std::int64_t, const Window::Slot*>::const_iterator Window::next_in(
+    const std::map<std::int64_t, const Slot*>& records, Lane lane) const {
+    for (const auto next : {records.lower_bound(lanes_[lane].turn), records.begin()}) {
+        if (next != records.end() && next->first < barrier()) return next;
+    }
+    return records.end();
+}
+
 std::size_t Window::ready() const {
     if (awaits_older_locks()) return 0;
-    const std::int64_t count =
-        barriers_.empty() ? std::ssize(ready_) : std::distance(ready_.begin(), ready_.lower_bound(barrier()));
-    return static_cast<std::size_t>(std::clamp<std::int64_t>(settings_.locks_max - queue_.locked(), 0, count));
-}
-
-std::size_t Window::unblocked() const { return barriers_.empty() ? ready_.size() + unread_.size() : ready(); }
-
-std::pair<const Window::Slot*, std::size_t> Window::blocker() const {
-    if (const auto held = slots_.find(barrier()); held != slots_.end())
-        return {&held->second, static_cast<std::size_t>(std::distance(held, slots_.end()) - 1)};
-    const Chain* longest = nullptr;
-    const auto rank = [](const Chain& chain) { return std::pair{chain.size, -chain.first->offset}; };
-    for (const auto& [key, chain] : chains_) {
-        if (chain.size > 1 && (longest == nullptr || rank(chain) > rank(*longest))) longest = &chain;
+    const auto most = static_cast<std::size_t>(std::max<std::int64_t>(settings_.locks_max - queue_.locked(), 0));
+    const std::int64_t end = barrier();
+    std::size_t all = 0;
+    for (const Lane lane : {kUsual, kFailedOften, kCrashed}) {
+        const auto& records = lanes_[lane].ready;
+        std::size_t count = records.size();
+        if (count > 0 && records.rbegin()->first >= end) {
+            count = 0;
+            for (auto next = records.begin(); count < most && next->first < end; ++next) ++count;
+        }
+        all += std::min(count, room_in(lane));
     }
-    if (longest == nullptr) return {};
-    return {longest->first, longest->size - 1};
+    return std::min(all, most);
 }
 
-Window::Slots Window::choose(std::size_t records_max, std::size_t bytes_max, bool begins_reply) const {
+std::size_t Window::unblocked() const {
+    if (barrier() != INT64_MAX) return ready() - std::min(ready(), failing_ready_);
+    std::size_t all = 0;
+    for (const Waiting& waiting : lanes_) all += waiting.ready.size() + waiting.unread.size();
+    return all - failing_ready_;
+}
+
+Window::Slots Window::choose(std::size_t records_max, std::size_t bytes_max, bool begins_reply,
+                             bool completes_batch) const {
     Slots chosen;
-    const std::size_t count = std::min(records_max, ready());
-    std::size_t bytes = 0;
-    for (auto next = ready_.begin(); chosen.size() < count; ++next) {
-        const Slot& slot = *next->second;
-        const bool is_last = (bytes += slot.size + kBatchHeaderBytes) > bytes_max || slot.travels_alone();
-        if (!is_last || (chosen.empty() && begins_reply)) chosen.push_back(&slot);
-        if (is_last) break;
+    const std::size_t count = records_max == 0 ? 0 : ready();
+    const std::int64_t end = barrier();
+    const auto batch_of = [](const Slot& slot) { return slot.offset - slot.offset_delta; };
+    for (const Lane lane : usual_replies_owed_ > 0 ? std::array{kUsual, kCrashed, kFailedOften}
+                                                   : std::array{kCrashed, kFailedOften, kUsual}) {
+        if (!chosen.empty() || room_in(lane) == 0) continue;
+        const auto& records = lanes_[lane].ready;
+        std::size_t bytes = 0;
+        for (auto next = next_in(records, lane); next != records.end() && next->first < end && chosen.size() < count;
+             ++next) {
+            const Slot& slot = *next->second;
+            if (chosen.size() >= records_max && !(completes_batch && batch_of(slot) == batch_of(*chosen.back()))) break;
+            if (chosen.size() >= small_reply_ && slot.deliveries >= small_replies_from()) break;
+            const bool is_last = (bytes += slot.size + kBatchHeaderBytes) > bytes_max || travels_alone(slot);
+            if (!is_last || (chosen.empty() && begins_reply)) chosen.push_back(&slot);
+            if (is_last) break;
+        }
     }
     return chosen;
 }
@@ -82,6 +142,17 @@ void Window::write(const Slots& slots, ByteBuffer& out) {
 
 std::vector<QueueRange> Window::lock(const Slots& slots, std::uint64_t holder, Time now) {
     std::vector<QueueRange> ranges;
+    if (slots.empty()) return ranges;
+    const Slot& first = *slots.front();
+    const Lane lane = first.lane;
+    if (lane == kUsual) {
+        usual_replies_owed_ = std::max(usual_replies_owed_ - 1, 0);
+    } else if (lane != kNoLane) {
+        lanes_[lane].turn = slots.back()->offset + 1;
+        if (first.deliveries >= kUsualDeliveryLimit) usual_replies_owed_ = kUsualRepliesForEachFailing;
+        // A worker may fail a whole reply for one record, so the next is smaller unless this one succeeds.
+        if (first.deliveries >= small_replies_from()) small_reply_ = std::max<std::size_t>(slots.size() / 2, 1);
+    }
     for (const Slot* const slot : slots) {
         Mark mark{RecordState::kLocked, slot->deliveries, holder, std::chrono::ceil<LockLength>(settings_.lock),
                   order()};
@@ -99,13 +170,22 @@ std::vector<QueueRange> Window::lock(const Slots& slots, std::uint64_t holder, T
 void Window::change(const Queue::Run& run) {
     queue_.put(run);
     if (has_time(run.mark.state)) due_ = std::min(due_, run.until);
+    if (has_failed(run.mark)) failed_until_ = std::max(failed_until_, run.end);
+    const bool locks = run.mark.state == RecordState::kLocked;
     bool has_deleted = false;
     for (auto one = slots_.lower_bound(run.first); one != slots_.end() && one->first < run.end; ++one) {
         Slot& slot = one->second;
+        if (slot.is_isolated) --isolated_;
+        slot.is_isolated = locks && (slot.is_isolated || slot.lane == kCrashed);
+        if (slot.is_isolated) ++isolated_;
         unlist(slot);
+        if (!slot.has_failed()) --counted_;
         slot.state = run.mark.state;
         slot.deliveries = run.mark.deliveries;
-        if (slot.state == RecordState::kLocked && slot.size > kKeptAfterDelivery) drop(slot);
+        if (!slot.has_failed()) ++counted_;
+        if (locks ? slot.size > kKeptAfterDelivery : slot.state == RecordState::kPaused && bytes_ > limit_ / 4)
+            drop(slot);
+        if (!locks) needed_.erase(slot.offset);
         if (slot.is_deleted) barriers_.erase(slot.offset);
         has_deleted = has_deleted || slot.is_deleted;
         list(slot);
@@ -113,69 +193,82 @@ void Window::change(const Queue::Run& run) {
     if (has_deleted) finish_deleted(run.first, run.end);
 }
 
-std::int64_t Window::settle(std::uint64_t holder, std::int64_t first, std::int64_t end, Outcome outcome, Time now) {
+std::int64_t Window::settle(std::uint64_t holder, std::int64_t first, std::int64_t end, Outcome outcome, Time now,
+                            Time pause) {
     std::int64_t count = 0;
     if (!queue_.has_locks(holder)) return 0;
     for (Queue::Run& run : queue_.runs(first, end)) {
         if (run.mark.state != RecordState::kLocked || run.mark.holder != holder) continue;
         count += run.end - run.first;
-        const std::int16_t deliveries = run.mark.deliveries;
         if (outcome == Outcome::kAccept || outcome == Outcome::kGap) {
+            const std::size_t isolated = isolated_;
             finish(run.first, run.end);
+            isolated_max_ += isolated - isolated_;
+            if (run.mark.deliveries > small_replies_from())
+                small_reply_ += 2 * static_cast<std::size_t>(run.end - run.first);
+            if (run.mark.deliveries > kUsualDeliveryLimit) usual_replies_owed_ = 0;
         } else if (outcome == Outcome::kRenew) {
             run.until = std::max(run.until, now + length_of(run.mark));
             queue_.prolong(run);
-        } else if (outcome == Outcome::kReject || deliveries >= settings_.delivery_limit) {
-            give_up(run, outcome == Outcome::kReject ? RecordState::kRejected : RecordState::kExhausted);
-        } else if (outcome == Outcome::kRelease && settings_.retry > Time{0}) {
-            change({{run.first, run.end, {RecordState::kPaused, deliveries}}, now + pause_after(deliveries)});
+        } else if (outcome == Outcome::kReject) {
+            give_up(run, RecordState::kRejected);
+        } else if (outcome == Outcome::kUndelivered) {
+            // An older node refuses a stored record without deliveries.
+            const int deliveries = std::max(run.mark.deliveries - 1, queue_.has_accounts() ? 0 : 1);
+            const RecordState state = pause > Time{0} ? RecordState::kPaused : RecordState::kWaiting;
+            change({{run.first, run.end, {state, static_cast<std::int16_t>(deliveries)}},
+                    pause > Time{0} ? now + pause : Time{0}});
         } else {
-            change({{run.first, run.end, {RecordState::kWaiting, deliveries}}});
+            fail(run, outcome, now);
         }
     }
     return count;
 }
 
-Time Window::pause_after(std::int16_t deliveries) const {
-    const Time doubled = settings_.retry * (std::int64_t{1} << std::clamp(deliveries - 1, 0, 24));
-    return std::max(settings_.retry, std::min(doubled, settings_.lock));
-}
-
-void Window::give_up(Queue::Run run, RecordState cause) {
-    if (is_dying(cause) && !settings_.dead_letters.empty())
-        return change({{run.first, run.end, {cause, run.mark.deliveries}}});
-    QueueHead head = queue_.head();
-    head.dead += run.end - run.first;
-    queue_.set_head(std::move(head));
-    finish(run.first, run.end);
-}
-
-Window::Slots Window::next_letters(std::size_t bytes_max) {
-    Slots letters;
-    std::size_t bytes = 0;
-    for (auto next = dying_.begin(); next != dying_.end() && bytes < std::min(bytes_max, limit_ / 2 + 1); ++next) {
-        const Slot& slot = slots_.at(*next);
-        bytes += kLetterHeadBytes + (settings_.copies_dead ? slot.size : 0);
-        if (settings_.copies_dead && need(*next) == nullptr) continue;
-        letters.push_back(&slot);
-        if (MR_MUTANT("queues.letter_after_finish")) queue_.put({{*next, *next + 1, {RecordState::kFinished}}});
+void Window::fail(const Queue::Run& run, Outcome outcome, Time now) {
+    const std::int16_t deliveries = run.mark.deliveries;
+    if (settings_.delivery_limit > 0 && deliveries >= settings_.delivery_limit)
+        return give_up(run, RecordState::kExhausted);
+    Time pause = outcome == Outcome::kRelease || deliveries >= kUsualDeliveryLimit ? pause_after(deliveries) : Time{0};
+    bool has_crashed = false;
+    for (auto one = slots_.lower_bound(run.first); one != slots_.end() && one->first < run.end; ++one) {
+        Slot& slot = one->second;
+        if (outcome == Outcome::kRelease) slot.lapses = 0;
+        if (outcome != Outcome::kLapse) continue;
+        if (slot.lapses < 2) ++slot.lapses;
+        has_crashed = has_crashed || lane_of(slot) == kCrashed;
     }
-    return letters;
+    if (has_crashed) isolated_max_ = 1;
+    // The records of other partitions have lapsed in the same crash, and would run beside this one until they die.
+    if (has_crashed && settings_.delivery_limit > 0) {
+        const std::uint64_t hash = key_hash(as_bytes(queue_.head().partition + std::to_string(deliveries)));
+        pause += Time{static_cast<std::int64_t>(hash >> 1)} % std::min(settings_.lock, kStaggerMax);
+    }
+    if (pause > Time{0})
+        change({{run.first, run.end, {RecordState::kPaused, deliveries}}, now + pause});
+    else
+        change({{run.first, run.end, {RecordState::kWaiting, deliveries}}});
 }
 
-void Window::bury(std::int64_t offset) {
-    if (is_dying(queue_.mark_at(offset).state)) give_up({{offset, offset + 1}}, RecordState::kFinished);
+Time Window::pause_after(std::int16_t deliveries) const {
+    const bool has_own = settings_.retry > Time{0};
+    const int doublings = deliveries - (has_own ? 1 : kUsualDeliveryLimit);
+    if (!has_own && (settings_.delivery_limit > 0 || doublings < 0)) return Time{0};
+    const Time first = has_own ? settings_.retry : kFirstFailingPause;
+    return std::max(first, std::min(first * (std::int64_t{1} << std::clamp(doublings, 0, 24)), settings_.lock));
 }
 
 void Window::expire(Time now) {
     if (now < due_) return;
     due_ = Time::max();
-    for (const Queue::Run& run : queue_.runs()) {
+    const std::vector<Queue::Run> runs = queue_.runs();
+    const Time earliest = now + kExpiryGrain * (1 + std::ssize(runs) / 1000);
+    for (const Queue::Run& run : runs) {
         if (!has_time(run.mark.state)) continue;
         if (run.until > now)
-            due_ = std::min(due_, std::max(run.until, now + kExpiryGrain));
+            due_ = std::min(due_, std::max(run.until, earliest));
         else if (run.mark.state == RecordState::kLocked)
-            settle(run.mark.holder, run.first, run.end, Outcome::kReturn, now);
+            settle(run.mark.holder, run.first, run.end, Outcome::kLapse, now);
         else
             change({{run.first, run.end, {RecordState::kWaiting, run.mark.deliveries}}});
     }

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Goal: a queue loses no record, repeats no finished one, and never has two of a key out.
-// Method: a seed applies steps to a window and to a plain list, with deletions, short memory, and new owners that
-// know only the stored bytes.
+// Goal: a queue accounts for every record, repeats no finished one, never has two of a key out, and lets no key stop
+// another.
+// Method: a seed applies steps to a window and to a plain list, with deletions, retries, short memory, an upgrade, and
+// new owners that know only the stored bytes.
 #include <gtest/gtest.h>
 
 #include <array>
+#include <functional>
 
 #include "common/runtime/random.h"
 #include "segmentstore/groups/window.h"
@@ -22,6 +24,11 @@ void store_queue_change(Change change, ByteBuffer& log) {
     if (!change.is_empty()) encode_change(change, log);
 }
 
+void load_queue(ByteView log, Queue& queue) {
+    queue = {};
+    for (Change change; !log.empty(); queue.apply(change)) log = log.subspan(decode_change(log, change).value());
+}
+
 class QueueModel {
 public:
     explicit QueueModel(std::uint64_t seed) : random_{seed} {}
@@ -30,18 +37,21 @@ public:
     std::string run() {
         queue_.begin({1}, 0);
         window_.emplace(queue_, settings_, now_);
+        const int upgrade_at = random_.one_in(3) ? static_cast<int>(below(600)) : 0;
         for (int step = 0; step < 600 && fault_.empty(); ++step) {
-            const std::uint64_t kind = below(21);
+            if (step == upgrade_at) queue_.store_accounts();
+            const std::uint64_t kind = below(24);
             if (kind < 3) append();
-            if (kind >= 3 && kind < 6) read();
+            if ((kind >= 3 && kind < 6) || kind > 21) read();
             if (kind >= 6 && kind < 10) take();
-            if (kind >= 10 && kind < 14) settle(1 + below(3), static_cast<Outcome>(1 + below(5)));
+            if (kind >= 10 && kind < 14) settle(1 + below(3), static_cast<Outcome>(1 + below(7)));
             if (kind == 14) pass_time(Time{100 * below(5)});
-            if (kind == 15) remove();
+            if (kind == 15 && deletes_) remove();
             if (kind == 16) write_letters(random_.one_in(2));
-            if (kind == 17) window_->set_limit(500 + below(30'000), !random_.one_in(4));
-            if (kind == 20 && random_.one_in(4)) configure();
-            store_queue_change(queue_.take_change(), log_);
+            if (kind == 17) window_->set_limit(500 + below(random_.one_in(4) ? 30'000 : 6000), !random_.one_in(4));
+            if (kind == 20 && reconfigures_ && random_.one_in(4)) configure();
+            if (kind == 21 && random_.one_in(6)) retry();
+            store();
             if (kind == 18) fail_over();
             if (kind == 19) {
                 log_.clear();
@@ -62,6 +72,7 @@ private:
         Mark mark{};
         Time until{0};
         bool is_deleted = false;
+        bool may_return = false;  // by a retry
     };
 
     std::uint64_t below(std::uint64_t bound) { return random_.between(0, bound); }
@@ -73,11 +84,23 @@ private:
                (one.mark.state != kFinished && !one.is_deleted);
     }
     Time pause_of(const Entry& one) const {
-        return std::min(settings_.retry * (1 << (one.mark.deliveries - 1)), settings_.lock);
+        const int count = std::min<int>(one.mark.deliveries, 10);
+        if (settings_.retry > Time{0}) return std::min(settings_.retry * (1 << std::max(count - 1, 0)), settings_.lock);
+        return settings_.delivery_limit > 0 || count < 5 ? Time{0}
+                                                         : std::min(Time{1000 << (count - 5)}, settings_.lock);
     }
-
     Time end_of_lock(const Entry& one) const { return now_ + std::max<Time>(one.mark.length, settings_.lock); }
 
+    void store() {
+        Change change = queue_.take_change();
+        const auto is_new = [](const QueueRange& one) {
+            return one.mark.state != kFinished && one.mark.deliveries == 0;
+        };
+        expect(queue_.has_accounts() || (change.queue == QueueChange{change.queue.head, change.queue.ranges} &&
+                                         std::ranges::none_of(change.queue.ranges, is_new)),
+               "a change that an older node refuses", 0);
+        store_queue_change(std::move(change), log_);
+    }
     void configure() {
         settings_.is_ordered = !random_.one_in(4);
         settings_.lock = Time{1000 + 500 * below(2)};
@@ -85,22 +108,32 @@ private:
     }
     // The gaps stand for markers, aborted records and recoveries.
     void append() {
-        Entry& one = list_[end_] = {std::to_string(below(5)), std::to_string(end_) + std::string(below(3) * 600, '.')};
-        if (random_.one_in(8)) one.key.reset();
-        end_ += random_.one_in(30) ? std::int64_t{1} << 33 : random_.one_in(4) ? 3 : 1;
+        for (std::uint64_t left = random_.one_in(8) ? 8 : 1; left > 0; --left) {
+            Entry& one = list_[end_] = {std::to_string(random_.one_in(2) ? 0 : below(5)),
+                                        std::to_string(end_) + std::string(below(3) * 600, '.')};
+            if (random_.one_in(8)) one.key.reset();
+            end_ += random_.one_in(30) ? std::int64_t{1} << 33 : random_.one_in(4) ? 3 : 1;
+        }
     }
-    void read() {
-        std::int64_t cursor = window_->lacking().value_or(window_->filled());
-        std::uint64_t left = 1 + below(8);
-        for (auto next = list_.lower_bound(cursor - 2); next != list_.end(); ++next) {
+    void read_at(std::int64_t first, bool is_paid) {
+        Window::Read read{first, is_paid};
+        std::uint64_t left = 1 + below(12);
+        auto next = list_.lower_bound(first - 2);
+        for (; next != list_.end(); ++next) {
             const auto& [offset, one] = *next;
             if (one.is_deleted) continue;
             const Record record{0, offset, one.key ? std::optional{as_bytes(*one.key)} : std::nullopt,
                                 as_bytes(one.value)};
-            const bool is_new = offset >= cursor;
-            if (!window_->offer(cursor, offset, record, offset % 7 == 0) || (is_new && --left == 0)) return;
+            const bool is_new = offset >= read.cursor;
+            if (!window_->offer(read, offset, record, offset % 7 == 0) || (is_new && --left == 0)) break;
         }
-        window_->pass(cursor, end_);
+        if (next == list_.end()) window_->pass(read, end_);
+        window_->end_read(read);
+    }
+    void read() {
+        window_->make_room();
+        const auto lack = random_.one_in(3) ? std::nullopt : window_->lacking();
+        read_at(lack ? lack->offset : window_->filled(), lack && lack->unpaid_bytes > 0);
     }
     void take() {
         const std::uint64_t holder = 1 + below(3);
@@ -115,7 +148,9 @@ private:
                 Entry& one = list_.at(offset);
                 expect(as_text(*record.value) == one.value && record.timestamp == offset, "another record", offset);
                 expect(one.mark.state == kWaiting && !one.is_deleted, "a record that is not ready", offset);
-                expect(one.mark.deliveries < 2 || slots.size() == 1, "a third delivery in company", offset);
+                expect(settings_.delivery_limit < 3 || one.mark.deliveries + 1 < settings_.delivery_limit ||
+                           slots.size() == 1,
+                       "a last delivery in company", offset);
                 for (auto other = list_.begin(); other->first < offset && settings_.is_ordered && one.key; ++other)
                     expect(other->second.key != one.key || !is_open(other->second) ||
                                (other->second.is_deleted && is_dying(other->second.mark.state)),
@@ -131,99 +166,161 @@ private:
             rest = rest.subspan(walk.header().size);
         }
     }
-    void end_lock(Entry& one, Outcome outcome) {
-        const bool is_given_up = outcome == Outcome::kReject || one.mark.deliveries >= settings_.delivery_limit;
-        one.mark = {kLocked, one.mark.deliveries};
-        one.until = now_ + pause_of(one);
-        if (outcome == Outcome::kAccept || (is_given_up && settings_.dead_letters.empty())) {
-            dead_ += outcome != Outcome::kAccept ? 1 : 0;
+    void die(Entry& one) {
+        ++dead_;
+        one.mark = {kFinished};
+        one.may_return = queue_.has_accounts();
+    }
+    void end_lock(std::int64_t offset, Entry& one, Outcome outcome, Time pause = {}) {
+        std::int16_t count = one.mark.deliveries;
+        const bool is_exhausted = settings_.delivery_limit > 0 && count >= settings_.delivery_limit;
+        if (outcome == Outcome::kAccept) {
             one.mark = {kFinished};
-        } else if (is_given_up) {
-            one.mark.state = outcome == Outcome::kReject ? kRejected : kExhausted;
+        } else if (outcome == Outcome::kReject || (is_exhausted && outcome != Outcome::kUndelivered)) {
+            one.mark = {outcome == Outcome::kReject ? kRejected : kExhausted, count};
+            if (settings_.dead_letters.empty()) die(one);
         } else {
-            one.mark.state = outcome == Outcome::kRelease && one.until > now_ ? kPaused : kWaiting;
+            if (outcome == Outcome::kUndelivered && (count > 1 || queue_.has_accounts())) --count;
+            if (outcome == Outcome::kRelease || (outcome != Outcome::kUndelivered && count >= 5)) pause = pause_of(one);
+            // A record that may crash workers gets a pause of its own, which must be short.
+            const Queue::Run stored = queue_.runs(offset, offset + 1).at(0);
+            if (outcome == Outcome::kLapse && stored.until > now_ + pause &&
+                stored.until < now_ + pause + settings_.lock)
+                pause = stored.until - now_;
+            one.mark = {pause > Time{0} ? kPaused : kWaiting, count};
+            one.until = now_ + pause;
         }
     }
     void settle(std::uint64_t holder, Outcome outcome) {
+        const Time pause{outcome == Outcome::kUndelivered ? 300 * below(2) : 0};
         for (auto& [offset, one] : list_) {
-            if (random_.one_in(2)) continue;
+            if (random_.one_in(2) || (one.key == stuck_key_ && stuck_key_)) continue;
             const bool holds = one.mark.holder == holder;
-            expect(window_->settle(holder, offset, offset + 1, outcome, now_) == (holds ? 1 : 0), "another holder",
-                   offset);
+            expect(window_->settle(holder, offset, offset + 1, outcome, now_, pause) == (holds ? 1 : 0),
+                   "another holder", offset);
             if (holds && outcome == Outcome::kRenew) one.until = std::max(one.until, end_of_lock(one));
-            if (holds && outcome != Outcome::kRenew) end_lock(one, outcome);
+            if (holds && outcome != Outcome::kRenew) end_lock(offset, one, outcome, pause);
         }
     }
     void pass_time(Time time) {
-        window_->expire(now_ += time);
+        if (now_ += time; window_->due() > now_) return;
+        window_->expire(now_);
         for (auto& [offset, one] : list_) {
             if (one.until <= now_ && one.mark.state == kPaused) one.mark.state = kWaiting;
-            if (one.until <= now_ && one.mark.state == kLocked) end_lock(one, Outcome::kReturn);
+            if (one.until <= now_ && one.mark.state == kLocked) end_lock(offset, one, Outcome::kLapse);
         }
     }
     // A cleaning removes any records, and a truncation the oldest.
     void remove() {
-        std::int64_t cursor = 0;
-        const std::int64_t start = random_.one_in(3) ? std::min(queue_.next_unfinished(0) + 3, end_) : 0;
-        for (auto& [offset, one] : list_) one.is_deleted |= start > 0 ? offset < start : random_.one_in(8);
-        start > 0 ? window_->pass(cursor, start) : window_->drop_bytes();
+        const std::int64_t start = random_.one_in(3) ? std::min(queue_.start() + 3, end_) : 0;
+        for (auto& [offset, one] : list_) one.is_deleted |= start > 0 ? offset < start : random_.one_in(16);
+        start > 0 ? window_->truncate(start) : window_->drop_bytes();
     }
     void write_letters(bool succeeds) {
+        if (const Window::Slots first = window_->dying(0); !first.empty()) read_at(first[0]->offset, true);
         std::vector<std::int64_t> offsets;
-        for (const Window::Slot* const slot : window_->next_letters(3000)) {
+        for (const Window::Slot* const slot : window_->dying(3000)) {
+            if (!slot->bytes && !slot->is_deleted) break;
             const Entry& one = list_.at(offsets.emplace_back(slot->offset));
             expect(is_dying(one.mark.state), "a letter for a living record", slot->offset);
             expect(one.is_deleted ? slot->is_deleted : as_text(*slot->record().value) == one.value, "another letter",
                    slot->offset);
         }
-        for (std::size_t i = 0; i < offsets.size() && succeeds; ++i, ++dead_) {
-            window_->bury(offsets[i]);
-            list_.at(offsets[i]).mark = {kFinished};
+        if (!succeeds) return;
+        window_->bury_lost(queue_.account().lost);
+        for (const std::int64_t offset : offsets) {
+            window_->bury(offset);
+            die(list_.at(offset));
         }
     }
+    void retry() {
+        const std::int64_t before = queue_.head().dead;
+        const std::int64_t retried = window_->retry(1 + below(4));
+        expect(queue_.head().dead == before - retried, "a retried record that stays dead", 0);
+        dead_ -= retried;
+        std::int64_t found = 0;
+        for (auto& [offset, one] : list_) {
+            if (retried > 0) one.mark.order = LockOrder::kNone;
+            if (one.mark.state != kFinished || queue_.mark_at(offset).state == kFinished) continue;
+            expect(std::exchange(one.may_return, false), "a retry of a record that is not dead", offset);
+            one.mark = {};
+            ++found;
+        }
+        expect(found == retried, "a second retry", 0);
+    }
     void fail_over() {
-        queue_ = {};
-        Change change;
-        for (ByteView rest = log_.view(); !rest.empty(); queue_.apply(change))
-            rest = rest.subspan(decode_change(rest, change).value());
+        // An account that lay only in memory is lost.
+        if (!queue_.has_accounts()) deleted_before_ += queue_.account().deleted;
+        load_queue(log_.view(), queue_);
         window_.emplace(queue_, settings_, now_);
         for (auto& [offset, one] : list_)
             one.until = one.mark.state == kPaused ? now_ + pause_of(one) : end_of_lock(one);
     }
     void compare() {
         std::int64_t locked = 0;
+        const std::int64_t start = queue_.start();
         for (const auto& [offset, one] : list_) {
             const Mark stored = queue_.mark_at(offset);
-            expect(stored == one.mark || (stored.state == kFinished && !is_open(one)), "another state", offset);
+            const Backlog* const backlog = one.key ? queue_.backlog(key_hash(as_bytes(*one.key))) : nullptr;
+            const bool is_in_backlog = backlog != nullptr && offset >= backlog->first && offset < backlog->end;
+            if (is_in_backlog) expect(one.mark == Mark{} || one.is_deleted, "a delivered record in a backlog", offset);
+            expect(stored == one.mark || (stored.state == kFinished && !is_open(one)) || is_in_backlog, "another state",
+                   offset);
+            expect(offset >= start || !is_open(one), "an unfinished record before the start", offset);
             locked += one.mark.state == kLocked ? 1 : 0;
         }
-        expect(locked == queue_.locked() && locked <= settings_.locks_max && dead_ == queue_.head().dead,
+        const std::int64_t deleted = queue_.account().deleted + deleted_before_;
+        expect(locked == queue_.locked() && locked <= settings_.locks_max && dead_ + deleted == queue_.head().dead &&
+                   (deletes_ || deleted == 0),
                "another count", 0);
     }
-    void drain() {
-        window_->set_limit(500 + below(10'000), true);
-        for (int turn = 0; turn < 2000 && fault_.empty() && queue_.next_unfinished(0) < end_; ++turn) {
+    void work_until(const std::function<bool()>& is_done) {
+        for (int turn = 0; turn < 6000 && fault_.empty() && !is_done(); ++turn) {
             read();
             take();
             for (const std::uint64_t holder : {1u, 2u, 3u}) settle(holder, Outcome::kAccept);
             write_letters(true);
             pass_time(Time{100});
         }
-        for (const auto& [offset, one] : list_) expect(!is_open(one), "a record is left", offset);
-        expect(queue_.runs().size() == 1 && window_->weight() == 0, "memory is left", end_);
+    }
+    void drain() {
+        window_->set_limit(500 + below(10'000), true);
+        // The locks of the busiest key only expire. After a change of order or a retry, it may hold up the others.
+        if (settings_.delivery_limit == 0 && settings_.is_ordered && queue_.account().ordered_from == 0 && !deletes_ &&
+            !reconfigures_) {
+            stuck_key_ = "0";
+            const auto is_done = [](const auto& one) { return one.second.key == "0" || !is_open(one.second); };
+            work_until([&] { return std::ranges::all_of(list_, is_done); });
+            expect(std::ranges::all_of(list_, is_done), "one key stops another", 0);
+            stuck_key_.reset();
+        }
+        work_until([this] { return queue_.start() >= end_; });
+        std::int64_t deleted = 0;
+        for (const auto& [offset, one] : list_) {
+            expect(!is_open(one), "a record is left", offset);
+            deleted += one.mark.state != kFinished ? 1 : 0;
+        }
+        // The window's owner counts the records that the window has never seen.
+        expect(queue_.account().deleted + deleted_before_ <= deleted + 8, "too many deleted records", 0);
+        expect(queue_.runs().size() == 1 && window_->weight() == 0 && queue_.backlogs().empty() && queue_.failed() == 0,
+               "memory is left", end_);
     }
 
     SeededRandom random_;
     ShareSettings settings_{.lock = Time{1000},
                             .retry = Time{200 * below(2)},
-                            .delivery_limit = static_cast<std::int16_t>(2 + below(4)),
+                            .delivery_limit = static_cast<std::int16_t>(random_.one_in(2) ? 0 : 2 + below(4)),
                             .locks_max = static_cast<std::int32_t>(2 + below(10)),
                             .is_ordered = !random_.one_in(4),
                             .dead_letters = random_.one_in(4) ? "" : "failed",
                             .copies_dead = true};
+    const bool deletes_ = random_.one_in(2);
+    const bool reconfigures_ = random_.one_in(2);
+    std::optional<std::string> stuck_key_;
     std::map<std::int64_t, Entry> list_;
     std::int64_t end_ = 0;
-    std::int64_t dead_ = 0;
+    std::int64_t dead_ = 0;  // without the deleted records
+    std::int64_t deleted_before_ = 0;
     Time now_{0};
     Queue queue_;
     std::optional<Window> window_;
@@ -237,8 +334,9 @@ TEST_P(QueueSeeds, AgreeWithAPlainList) { EXPECT_EQ(QueueModel{seed()}.run(), ""
 INSTANTIATE_TEST_SUITE_P(Seeds, QueueSeeds, sim::seeds(30), sim::seed_name);
 
 TEST(QueueMutants, AreNoticed) {
-    for (const char* name : {"queues.new_owner_frees_locks", "queues.two_records_of_a_key",
-                             "queues.letter_after_finish", "queues.deleted_lock_frees_key"}) {
+    for (const char* name :
+         {"queues.new_owner_frees_locks", "queues.two_records_of_a_key", "queues.letter_after_finish",
+          "queues.deleted_lock_frees_key", "queues.new_owner_forgets_backlogs", "queues.retry_twice"}) {
         const sim::ScopedMutant mutant{name};
         std::uint64_t seed = 1;
         while (seed <= 100 && QueueModel{seed}.run().empty()) ++seed;
@@ -251,8 +349,8 @@ TEST(QueueOrder, AnAbortedRecordWaitsForTheLockThatHasPassedIt) {
     queue.begin({1}, 0);
     Window window{queue, {.is_committed = true, .is_ordered = true}, {}};
     const auto read = [&window](std::initializer_list<std::int64_t> offsets) {
-        for (std::int64_t cursor = 0; const std::int64_t offset : offsets)
-            window.offer(cursor, offset, {.key = as_bytes(std::string_view{offset == 0 ? "a" : "b"})});
+        for (Window::Read from_start; const std::int64_t offset : offsets)
+            window.offer(from_start, offset, {.key = as_bytes(std::string_view{offset == 0 ? "a" : "b"})});
     };
     read({0, 2});
     window.lock(window.choose(2, SIZE_MAX), 9, {});
@@ -261,6 +359,180 @@ TEST(QueueOrder, AnAbortedRecordWaitsForTheLockThatHasPassedIt) {
     EXPECT_EQ(window.ready(), 0u);
     window.settle(9, 0, 3, Window::Outcome::kRelease, {});
     EXPECT_EQ(window.ready(), 2u);
+}
+
+// A queue in key order whose partition has the records that `key_at` describes.
+class QueueRules : public ::testing::Test {
+protected:
+    using Outcome = Window::Outcome;
+
+    void begin(std::int64_t records, ShareSettings settings, std::function<std::string(std::int64_t)> key_at = {}) {
+        end_ = records;
+        key_at_ = key_at ? std::move(key_at) : [](std::int64_t offset) { return std::to_string(offset); };
+        settings.is_ordered = true;
+        queue_.begin({.nonce = 1, .partition = "p"}, 0);
+        queue_.store_accounts();
+        window_.emplace(queue_, settings, now_);
+    }
+    // Reads until the window has records, and locks them.
+    std::vector<std::int64_t> take(std::size_t records_max, std::uint64_t holder = 1) {
+        window_->expire(now_);
+        for (window_->make_room(); window_->lacking() || (window_->filled() < end_ && window_->has_room());
+             window_->make_room()) {
+            const auto lack = window_->lacking();
+            Window::Read read{lack ? lack->offset : window_->filled(), lack && lack->unpaid_bytes > 0};
+            while (read.cursor < std::min(end_, read.first + 500)) {
+                const std::string key = key_at_(read.cursor);
+                if (!window_->offer(read, read.cursor, {.key = as_bytes(key), .value = as_bytes(value_)})) break;
+            }
+            window_->end_read(read);
+            if (read.is_paid) break;
+        }
+        const Window::Slots slots = window_->choose(records_max, SIZE_MAX);
+        std::vector<std::int64_t> offsets;
+        for (const Window::Slot* const slot : slots) offsets.push_back(slot->offset);
+        window_->lock(slots, holder, now_);
+        (void)queue_.take_change();
+        return offsets;
+    }
+    void settle(Outcome outcome, std::uint64_t holder = 1) { window_->settle(holder, 0, INT64_MAX, outcome, now_); }
+
+    Queue queue_;
+    std::optional<Window> window_;
+    Time now_{0};
+    std::int64_t end_ = 0;
+    std::function<std::string(std::int64_t)> key_at_;
+    std::string value_;
+};
+
+TEST_F(QueueRules, AStuckKeyStopsNoOtherAndTakesNoMemory) {
+    begin(20'000, {}, [](std::int64_t offset) { return offset % 2 == 0 ? "stuck" : std::to_string(offset); });
+    window_->set_limit(256 << 10, true);
+    EXPECT_EQ(take(1, 9), std::vector<std::int64_t>{0});
+    std::size_t others = 0;
+    for (std::size_t taken = 1; taken > 0; others += taken) {
+        taken = take(500).size();
+        settle(Outcome::kAccept);
+        EXPECT_LT(queue_.weight() + window_->weight(), 400u << 10);
+    }
+    EXPECT_EQ(others, 10'000u);
+    EXPECT_EQ(window_->blocker().second, 9999u);
+
+    ByteBuffer log;
+    store_queue_change(queue_.whole(), log);
+    EXPECT_LT(log.size(), 2000u);
+    load_queue(log.view(), queue_);
+    window_.emplace(queue_, window_->settings(), now_);
+    settle(Outcome::kAccept, 9);
+    for (std::int64_t offset = 2; offset < 1000; offset += 2) {
+        ASSERT_EQ(take(500), std::vector<std::int64_t>{offset});
+        settle(Outcome::kAccept);
+    }
+    window_->truncate(end_);
+    EXPECT_EQ(queue_.head().dead, 9500);
+}
+
+TEST_F(QueueRules, TheLargeRecordsOfOneKeyStopNoOther) {
+    value_.assign(100'000, '.');
+    begin(201, {}, [](std::int64_t offset) { return offset < 200 ? "big" : "small"; });
+    EXPECT_EQ(take(10), (std::vector<std::int64_t>{0, 200}));
+    EXPECT_LT(window_->weight(), kWindowBytesMax);
+}
+
+TEST_F(QueueRules, FailingRecordsNeitherFillTheWindowNorStarveTheOthers) {
+    begin(1100, {});
+    window_->set_limit(64 << 10, true);
+    // Each takes its worker so long that some pause has always ended.
+    std::map<std::int64_t, int> deliveries;
+    for (int turn = 0; turn < 12'000; ++turn, now_ += Time{100}) {
+        for (const std::int64_t offset : take(1)) {
+            ++deliveries[offset];
+            window_->settle(1, offset, offset + 1, offset < 1000 ? Outcome::kRelease : Outcome::kAccept, now_);
+        }
+    }
+    EXPECT_EQ(window_->size(), 1000u);
+    EXPECT_EQ(queue_.failing(), 1000);
+    EXPECT_EQ(queue_.head().dead, 0);
+    EXPECT_GT(deliveries[999], 8);
+}
+
+TEST_F(QueueRules, NewRecordsWaitOnceFailedOnesHaveUsedTheSpareMemory) {
+    begin(1000, {.retry = Time{1000}});
+    window_->set_spare_memory(false);
+    for (const std::size_t count : {300u, 0u}) {
+        EXPECT_EQ(take(300).size(), count);
+        settle(Outcome::kRelease);
+    }
+    now_ += Time{1000};
+    for (const std::size_t count : {300u, 700u}) {
+        EXPECT_EQ(take(1000).size(), count);
+        settle(Outcome::kAccept);
+    }
+}
+
+TEST_F(QueueRules, ThePauseBeginsAfterFiveDeliveriesAndGrows) {
+    begin(1, {});
+    for (const int seconds : {0, 0, 0, 0, 1, 2, 4, 8, 16, 30, 30}) {
+        EXPECT_EQ(take(1).size(), 1u);
+        settle(Outcome::kRelease);
+        const Queue::Run run = window_->worst().value();
+        EXPECT_EQ(std::max(run.until, now_) - now_, std::chrono::seconds{seconds});
+        now_ += std::chrono::seconds{seconds};
+    }
+}
+
+TEST_F(QueueRules, ReleasedPollsDoNotEndBatching) {
+    for (const auto& [limit, releases, polls_max] : {std::array{5, 2, 1}, {100, 20, 1}, {0, 60, 12}}) {
+        begin(500, {.delivery_limit = static_cast<std::int16_t>(limit)});
+        for (int turn = 0; turn < releases; ++turn, now_ += Time{30'000}) {
+            take(500);
+            settle(Outcome::kRelease);
+        }
+        int polls = 0;
+        for (; queue_.start() < end_; ++polls) {
+            ASSERT_FALSE(take(500).empty());
+            settle(Outcome::kAccept);
+        }
+        EXPECT_LE(polls, polls_max) << limit;
+    }
+}
+
+TEST_F(QueueRules, AWorkerThatReleasesWholePollsForOneRecordFinishesTheOthers) {
+    begin(500, {});
+    for (int turn = 0; turn < 200; ++turn, now_ += Time{30'000}) {
+        const std::vector<std::int64_t> poll = take(500);
+        settle(std::ranges::count(poll, 77) > 0 ? Outcome::kRelease : Outcome::kAccept);
+    }
+    EXPECT_EQ(window_->size(), 1u);
+}
+
+TEST_F(QueueRules, ARecordThatCrashesAProcessTakesNoOtherWithIt) {
+    const auto dead_after_crashes = [this] {
+        begin(40, {.delivery_limit = 5});
+        for (int turn = 0; turn < 200; ++turn, now_ += Time{30'000}) {
+            bool crashes = false;
+            for (int thread = 0; thread < 16; ++thread) crashes |= take(1) == std::vector<std::int64_t>{5};
+            if (!crashes) settle(Outcome::kAccept);
+        }
+        EXPECT_EQ(queue_.start(), end_);
+        return queue_.account().dropped;
+    };
+    EXPECT_EQ(dead_after_crashes(), 1);
+    const sim::ScopedMutant mutant{"queues.crash_in_company"};
+    EXPECT_EQ(dead_after_crashes(), 16);
+}
+
+TEST_F(QueueRules, ARecordWhoseLetterLosesItsTopicComesAgain) {
+    const GroupSettings with_letters{{kDeadLettersSetting, "dead"}, {"millrace.share.order", "key"}};
+    begin(1, share_settings(with_letters));
+    for (int turn = 0; turn < 5; ++turn) {
+        EXPECT_EQ(take(1).size(), 1u);
+        settle(Outcome::kRelease);
+    }
+    EXPECT_EQ(queue_.dying(), 1);
+    window_->configure(share_settings({{"millrace.share.order", "key"}}));
+    EXPECT_EQ(take(1).size(), 1u);
+    EXPECT_EQ(share_settings({{"share.delivery.count.limit", "5"}}).delivery_limit, 5);
 }
 
 // Returns the stored bytes for each record, if 32 workers take so many at a time, and one key is stuck.
@@ -272,11 +544,12 @@ double stored_per_record(std::size_t at_once, bool is_ordered) {
     Window window{queue, {.locks_max = 20'000, .is_ordered = is_ordered}, {}};
     SeededRandom random{1};
     ByteBuffer log;
-    std::int64_t cursor = kFirst;
+    Window::Read read{kFirst};
+    const std::int64_t& cursor = read.cursor;
     for (std::uint64_t turn = 0; turn < 2 || queue.locked() > 1; ++turn) {
         while (cursor < kFirst + kRecords && window.size() < 2000) {
             const std::string key = std::to_string(random.between(0, 200));
-            window.offer(cursor, cursor, {.key = as_bytes(key)});
+            window.offer(read, cursor, {.key = as_bytes(key)});
         }
         const std::uint64_t holder = turn == 0 ? 99 : 1 + turn % 32;
         window.settle(holder, 0, INT64_MAX, Window::Outcome::kAccept, {});
@@ -310,7 +583,26 @@ TEST(QueueLog, HasTheDocumentedItems) {
     EXPECT_EQ(decoded, change);
     for (const char* bad : {"0f 06 01 00", "0f 05 00 01 00 00", "0f 00 01 01 00 818001", "0f 05 00 02 00 01", "01"})
         EXPECT_EQ(decode_queue_items(from_hex(bad), decoded), Decoded::kMalformed) << bad;
-    EXPECT_EQ(decode_queue_items(from_hex("10"), decoded), Decoded::kNewer);
+    EXPECT_EQ(decode_queue_items(from_hex("1b"), decoded), Decoded::kNewer);
+}
+
+TEST(QueueLog, HasTheDocumentedAccounts) {
+    const QueueChange change{.ranges = {{7, 8}},
+                             .account = {{3, 2, 1, {4, 6, 2}, 0, -1}},
+                             .backlogs = {{9, {{8, 300, 50}}}},
+                             .dead_from = 1,
+                             .dead = {{2, 3}}};
+    const ByteBuffer bytes =
+        from_hex("0f 00 00 01 07 01  18 03 02 01 04 02 02 01 00  19 0000000000000009 08 a402 32 00  1a 01 01 02 01");
+    ByteBuffer encoded;
+    encode_queue_items(change, encoded);
+    EXPECT_EQ(encoded, bytes);
+    QueueChange decoded;
+    EXPECT_EQ(decode_queue_items(bytes, decoded), Decoded::kWhole);
+    EXPECT_EQ(decoded, change);
+    for (const char* bad :
+         {"0f 01 00 0000000000000009 00 00", "18 03", "19 0000000000000009 08 01 01 02", "1a 00 01 02 00"})
+        EXPECT_EQ(decode_queue_items(from_hex(bad), decoded), Decoded::kMalformed) << bad;
 }
 
 }  // namespace

@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "common/runtime/mutant.h"
-#include "common/telemetry/log.h"
 
 namespace millrace::kafka::queue_service {
 namespace {
@@ -16,7 +15,8 @@ constexpr std::chrono::seconds kMaintenanceEvery{1};
 // A woken worker may take its records from another queue. Others are woken after this time.
 constexpr std::chrono::milliseconds kPromiseLife{20};
 constexpr std::chrono::milliseconds kMemoryPause{20};
-constexpr std::chrono::minutes kDropReportEvery{10};
+constexpr std::chrono::seconds kTakerStays{1};
+constexpr std::chrono::milliseconds kLoanCheckEvery{100};
 constexpr std::size_t kTakenBytesMax = 8 << 20;
 constexpr int kOwedReadsAtOnce = 16;
 
@@ -90,7 +90,7 @@ Task<void> LiveQueue::run() {
                                           promised_ > 0 ? std::min(until, promised_until_) : until);
     }
     unlink();
-    report_drops();
+    log_drops();
     close_window();
     wake_waiters();
     co_await tasks_.close();
@@ -100,10 +100,15 @@ void LiveQueue::notify() {
     if (!std::exchange(is_notified_, true)) notified_.notify_all();
 }
 
-bool LiveQueue::is_busy() const { return now() < used_until_ || !waiters_.empty() || (window_ && queue_->dying() > 0); }
+std::int64_t LiveQueue::wall_ms() const {
+    return std::chrono::floor<groups::Time>(loop_.runtime.clock.wall_now().time_since_epoch()).count();
+}
+
+bool LiveQueue::is_busy() const { return has_workers() || (window_ && queue_->dying() > 0); }
 
 void LiveQueue::use() {
     const MonotonicTime time = now();
+    if (std::exchange(wanted_until_, time + kTakerStays) <= time && is_open() && window_->lacking()) notify();
     if (std::exchange(used_until_, time + kQueueIdleAfter) > time || !is_open()) return;
     // A reset may have failed to reach this node.
     ask_at_ = time;
@@ -129,6 +134,11 @@ MonotonicTime LiveQueue::maintain() {
     MonotonicTime until = is_asking_ ? time + kMaintenanceEvery : ask_at_;
     if (!is_open() || !follow_partition()) return until;
 
+    if (container_->may_use(feature::kQueueAccounts)) queue_->store_accounts();
+    window_->set_spare_memory(coordinator_->has_spare_room(key_, *queue_));
+    if (const auto worst = std::exchange(wants_key_, false) ? window_->worst() : std::nullopt)
+        window_->want_key(worst->first);
+
     // A lock must not expire while its reply waits for the disk.
     const bool is_slow = container_->uncommitted_since().value_or(time) < time - settings().lock / 2;
     if (is_slow || container_->refusal() || loop_.shard.credits().log_short()) {
@@ -140,18 +150,20 @@ MonotonicTime LiveQueue::maintain() {
         window_->expire(coordinator_->now());
         if (window_->due() != groups::Time::max())
             until = std::min(until, time + (window_->due() - coordinator_->now()));
-        if (!is_writing_ && time >= write_at_ && !may_miss_truncation() && !window_->next_letters(1).empty())
+        if (!is_writing_ && time >= write_at_ && !may_miss_truncation() && has_letters())
             start(is_writing_, &LiveQueue::write_letters);
+        if (has_workers() && window_->filled() < readable_end_) window_->make_room();
         (void)store();
     }
     account();
-    if (!is_reading_ && next_read()) start(is_reading_, &LiveQueue::read);
+    if (!is_reading_ && next_read(has_taker())) start(is_reading_, &LiveQueue::read);
+    if (loan_) until = std::min(until, time + kLoanCheckEvery);
     if (!is_busy())
         unlink();
     else if (may_grow_ && !is_linked() && window_->filled() >= readable_end_)
         topics::Partitions::wait(*container_, partition().name, *this);
     if (is_busy() || queue_->locked() > 0) until = std::min(until, time + kMaintenanceEvery);
-    for (const MonotonicTime next : {read_at_, top_up_at_, write_at_, held_until_, report_drops()}) {
+    for (const MonotonicTime next : {read_at_, top_up_at_, write_at_, held_until_, log_drops()}) {
         if (next > time) until = std::min(until, next);
     }
     return until;
@@ -229,31 +241,12 @@ Task<Failure> LiveQueue::sync(Subrequest& subrequest, Deadline deadline, contain
     }
     if (!failure) co_return failure;
     failure.code = container_->stopped() ? Code::kNotLeaderOrFollower : Code::kKafkaStorageError;
-    owe(holder, taken.ranges);
+    take_back(holder, taken);
     co_return failure;
 }
 
-void LiveQueue::count_deleted(std::int64_t records) {
-    service_.metrics.deleted.add(static_cast<std::uint64_t>(records));
-    unreported_deleted_ += records;
-}
-
-MonotonicTime LiveQueue::report_drops() {
-    if (unreported_dead_ + unreported_deleted_ == 0) return MonotonicTime::max();
-    if (now() < report_at_ && !is_over()) return report_at_;
-    MR_LOG_WARN("a queue has dropped unfinished records", {"group", name_.scope + "/" + escaped_group_id(name_.group)},
-                {"topic", name_.topic->name}, {"partition", name_.index}, {"deleted", unreported_deleted_},
-                {"dead_without_letter", unreported_dead_});
-    unreported_dead_ = unreported_deleted_ = 0;
-    return report_at_ = now() + kDropReportEvery;
-}
-
 container::Dependency LiveQueue::store(bool is_answer) {
-    if (const std::int64_t dead = queue_->head().dead - std::exchange(counted_dead_, queue_->head().dead); dead > 0) {
-        service_.metrics.dead.add(static_cast<std::uint64_t>(dead));
-        if (settings().dead_letters.empty()) unreported_dead_ += dead;
-    }
-    if (const std::int64_t deleted = window_->take_deleted()) count_deleted(deleted);
+    count_dead();
     return coordinator_->store_queue(key_, is_answer);
 }
 
@@ -275,11 +268,16 @@ bool LiveQueue::is_attached(Holder holder, std::uint64_t session) const {
     return worker != sessions_.end() && worker->second.session == session;
 }
 
-void LiveQueue::owe(Holder holder, const std::vector<Taken::Range>& ranges) {
-    const auto worker = sessions_.find(holder);
-    if (worker == sessions_.end()) return;
-    std::vector<std::int64_t>& owed = worker->second.owed;
-    for (const Taken::Range& range : ranges) {
+void LiveQueue::take_back(Holder holder, const Taken& taken) {
+    // A later session of the member gets these records once more, and may have them already.
+    if (!is_open() || (taken.session != 0 && !is_attached(holder, taken.session))) return;
+    if (!taken.is_repeat) {
+        for (const Taken::Range& range : taken.ranges)
+            settle(holder, range.first, range.last + 1, Outcome::kUndelivered);
+        return notify();
+    }
+    std::vector<std::int64_t>& owed = sessions_.at(holder).owed;
+    for (const Taken::Range& range : taken.ranges) {
         for (std::int64_t offset = range.first; offset <= range.last; ++offset) owed.push_back(offset);
     }
     std::ranges::sort(owed);
@@ -290,7 +288,7 @@ void LiveQueue::leave(Holder holder, std::uint64_t session) {
     const auto worker = sessions_.find(holder);
     if (worker == sessions_.end() || worker->second.session != session) return;
     sessions_.erase(worker);
-    if (is_open() && !settings().is_ordered && !container_->refusal()) settle(holder, 0, INT64_MAX, Outcome::kReturn);
+    if (is_open() && !settings().is_ordered && !container_->refusal()) settle(holder, 0, INT64_MAX, Outcome::kLapse);
     notify();
 }
 
@@ -318,20 +316,22 @@ groups::Window::Slots LiveQueue::choose(const TakeRequest& request) {
         });
         if (!slots.empty()) return slots;
         // Clients ask for hundreds of records, so the first would take all keys.
-        const std::size_t all = std::min(window_->unblocked(), static_cast<std::size_t>(settings().locks_max));
-        count = std::min(count, (all + sessions_.size() - 1) / sessions_.size());
+        const std::size_t all =
+            std::min(window_->unblocked() + window_->failing_ready(), static_cast<std::size_t>(settings().locks_max));
+        if (settings().is_ordered) count = std::min(count, (all + sessions_.size() - 1) / sessions_.size());
     }
     if (count == 0) return {};
     const std::size_t room = coordinator_->room_for_locks(key_, *queue_);
-    slots = window_->choose(std::clamp<std::size_t>(room, 1, count), bytes_max, request.begins_reply);
-    // The end of the oldest record frees memory.
-    if (room > 0 || slots.empty() || slots.front() == window_->oldest()) return slots;
+    slots = window_->choose(std::clamp<std::size_t>(room, 1, count), bytes_max, request.begins_reply,
+                            request.completes_batch && room > count);
+    // The end of the oldest record frees memory, and one that has failed needs no more.
+    if (room > 0 || slots.empty() || slots.front() == window_->oldest() || slots.front()->has_failed()) return slots;
     held_until_ = now() + kMemoryPause;
     return {};
 }
 
 Taken LiveQueue::take(const TakeRequest& request, const EncodeRecords& encode, bool* is_alone) {
-    Taken taken{.lock = settings().lock};
+    Taken taken{.lock = settings().lock, .session = request.session};
     const groups::Window::Slots slots = choose(request);
     if (slots.empty()) return taken;
     std::size_t bytes = kBatchHeaderBytes;
@@ -347,21 +347,24 @@ Taken LiveQueue::take(const TakeRequest& request, const EncodeRecords& encode, b
         }
     }
     container_->count_served(partition().name, encode(slots, bytes));
-    if (is_alone != nullptr) *is_alone = slots.front()->travels_alone();
-    if (slots.front()->state == groups::RecordState::kLocked) {
+    if (is_alone != nullptr) *is_alone = window_->travels_alone(*slots.front());
+    taken.is_repeat = slots.front()->state == groups::RecordState::kLocked;
+    if (taken.is_repeat) {
         std::erase_if(sessions_.at(request.holder).owed, [&](std::int64_t offset) {
             return std::ranges::binary_search(slots, offset, {}, &groups::Window::Slot::offset);
         });
     }
     for (const groups::QueueRange& range : window_->lock(slots, request.holder, coordinator_->now()))
         taken.ranges.push_back({range.first, range.end - 1, range.mark.deliveries});
+    if (loan_ && queue_->mark_at(loan_->record.offset).holder == request.holder) end_loan();
     promised_ -= std::min(promised_, slots.size());
     service_.metrics.delivered.add(slots.size());
     return taken;
 }
 
-std::int64_t LiveQueue::settle(Holder holder, std::int64_t first, std::int64_t end, Outcome outcome) {
-    return window_->settle(holder, first, end, outcome, coordinator_->now());
+std::int64_t LiveQueue::settle(Holder holder, std::int64_t first, std::int64_t end, Outcome outcome,
+                               groups::Time pause) {
+    return window_->settle(holder, first, end, outcome, coordinator_->now(), pause);
 }
 
 }  // namespace millrace::kafka::queue_service

@@ -59,6 +59,12 @@ public:
         std::size_t records_max = 0;
         std::size_t bytes_max = 0;
         bool begins_reply = true;
+        bool completes_batch = false;  // see Window::choose()
+    };
+    struct Retried {
+        std::int64_t retried = 0;
+        std::int64_t not_retried = 0;  // dead records that the topic has lost, or that the queue does not remember
+        std::int64_t left = 0;         // it has no memory for these now
     };
     // For the group's first answer, and for room in the log.
     static constexpr std::chrono::seconds kStepLimit{5};
@@ -86,14 +92,17 @@ public:
         return is_open() && partition().has_in_prelude(queue_->next_unfinished(start));
     }
 
-    // A worker is there, so the window keeps the records' bytes for a while.
+    // A worker is there, so the window keeps the records' bytes for a while. A record that exceeds the window's limit
+    // is read only within a second of this call, or while a waiter is enlisted.
     void use();
     // The window reads the new records once, also without workers. With `asks`, the queue first asks for its terms.
     void catch_up(bool asks);
     // Removes what the partition has lost. Returns false if it is gone. REQUIRES: is_open().
     bool follow_partition();
-    // Whether the queue has nothing more to ask or to read now.
+    // Whether the queue has nothing more to ask or to read now, even if a worker came.
     bool is_current();
+    // Whether it has read enough for describe().
+    bool has_status();
     // Whether the group has answered since catch_up(true), and the effect is admitted to the log.
     bool has_fresh_terms() const { return !must_ask_ && !is_asking_ && !terms_failure_; }
     bool is_asking() const { return !is_over() && (must_ask_ || is_asking_); }
@@ -108,12 +117,19 @@ public:
     // result once `on` is settled. After a failure, `step` has not run.
     Task<Failure> step(Subrequest& subrequest, Deadline deadline, container::Dependency& on,
                        std::function<void()> step);
-    // Waits until then. The locks of `taken` count from that moment. After a failure, the worker must not get them.
+    // Waits until then. The locks of `taken` count from that moment. After a failure, the worker must not get them,
+    // and take_back() has been called.
     Task<Failure> sync(Subrequest& subrequest, Deadline deadline, container::Dependency on, Holder holder,
                        const Taken& taken);
-    // Only a step may call these two. Sets `is_alone` if the reply must have no other record.
+    // Only a step may call these four. Sets `is_alone` if the reply must have no other record.
     Taken take(const TakeRequest& request, const EncodeRecords& encode, bool* is_alone = nullptr);
-    std::int64_t settle(Holder holder, std::int64_t first, std::int64_t end, Outcome outcome);
+    std::int64_t settle(Holder holder, std::int64_t first, std::int64_t end, Outcome outcome, groups::Time pause = {});
+    // A worker has reported the dropped records.
+    void mark_reported();
+    // Gives the dead records to the workers again.
+    Retried retry();
+    // The reply with these records was not sent, so their deliveries do not count.
+    void take_back(Holder holder, const Taken& taken);
 
     // Counts the session as one of the queue's workers. Returns whether take() may have records for it. A new session
     // first gets its member's locked records once more, because clients drop the acknowledgements of a lost one.
@@ -133,17 +149,15 @@ private:
 
     const Topic::Partition& partition() const { return name_.topic->partitions[static_cast<std::size_t>(name_.index)]; }
     MonotonicTime now() const { return loop_.runtime.clock.now(); }
+    std::int64_t wall_ms() const;
+    bool has_workers() const { return now() < used_until_ || !waiters_.empty(); }
+    bool has_taker() const { return now() < wanted_until_ || !waiters_.empty(); }
     bool is_busy() const;
     void on_readable() override { notify(); }
     // Returns when to call it again.
     MonotonicTime maintain();
     void wake_waiters();
-    void count_deleted(std::int64_t records);
-    // Logs the records that went without work, and without a dead letter. Returns when to call it again.
-    MonotonicTime report_drops();
     container::Dependency store(bool is_answer = false);
-    // The reply with these records was not sent.
-    void owe(Holder holder, const std::vector<Taken::Range>& ranges);
     groups::Window::Slots choose(const TakeRequest& request);
 
     // ---- live_queue_maintenance.cc ----
@@ -152,12 +166,25 @@ private:
     void close_window();
     bool may_miss_truncation() const { return is_in_prelude() && loop_.shared.topics.is_cut_off(); }
     std::int64_t unfinished_between(std::int64_t first, std::int64_t end) const;
+    // Counts the offsets that no worker has had, and that the window has not reached.
+    groups::RecordSpan unseen_between(std::int64_t first, std::int64_t end) const;
     void account();
-    std::optional<std::int64_t> next_read() const;
+    void end_loan();
+    std::optional<groups::Window::Lack> next_read(bool may_pay) const;
     Task<void> read();
+    Task<void> read_at(std::int64_t offset, bool is_paid);
     Task<topics::Fetched> fetch(std::int64_t offset, MemoryBudget::Grant& grant);
-    Result<void> absorb(const topics::Fetched& fetched, std::int64_t& cursor);
+    Result<void> absorb(const topics::Fetched& fetched, groups::Window::Read& read);
+    std::string trouble() const;
+
+    // ---- live_queue_dead.cc ----
+    bool has_letters() const;
     Task<void> write_letters();
+    // Succeeds also if it had to stop early for a reason that is not the target's.
+    Task<Result<void>> write_letters_to(TopicHandle target);
+    void count_dead();
+    // Logs the records that went without work, and without a dead letter. Returns when to call it again.
+    MonotonicTime log_drops();
 
     Loop& loop_;
     QueueService& service_;
@@ -176,6 +203,7 @@ private:
     std::size_t promised_ = 0;  // ready records for which waiters were woken
     MonotonicTime promised_until_{};
     MonotonicTime used_until_{};
+    MonotonicTime wanted_until_{};
     MonotonicTime held_until_{};                          // memory was short, so nothing is ready before this time
     MonotonicTime stalled_since_ = MonotonicTime::max();  // the log has had no room for steps
 
@@ -192,10 +220,20 @@ private:
     std::uint64_t cleanings_ = 0;
     bool may_grow_ = false;
     std::int64_t wanted_end_ = 0;  // see catch_up()
+    bool wants_key_ = false;       // of the record that a status shows
+    bool reads_on_first_ = false;  // new records and those that are read again take turns
     Failure read_failure_;
     bool is_reading_ = false;
     MonotonicTime read_at_{};
     MonotonicTime top_up_at_{};
+
+    // The node's memory for one record that exceeds the window's limit.
+    struct Loan {
+        MemoryBudget::Grant grant;
+        groups::Window::Lack record;
+        MonotonicTime until;  // then another record may have it
+    };
+    std::optional<Loan> loan_;
 
     std::string letter_trouble_;
     bool is_writing_ = false;
@@ -206,10 +244,11 @@ private:
     std::atomic<std::size_t>* counted_in_ = nullptr;
     std::size_t counted_bytes_ = 0;
     std::int64_t counted_dead_ = 0;
+    std::int64_t counted_deleted_ = 0;
 
-    std::int64_t unreported_dead_ = 0;
-    std::int64_t unreported_deleted_ = 0;
-    MonotonicTime report_at_{};
+    std::int64_t unlogged_dead_ = 0;
+    std::int64_t unlogged_deleted_ = 0;
+    MonotonicTime log_at_{};
 
     bool has_ended_ = false;
     bool is_notified_ = false;

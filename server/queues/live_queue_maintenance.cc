@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The part of a live queue that follows its group and its partition, and writes its dead letters.
+// The part of a live queue that follows its group and its partition, and describes itself.
 #include <algorithm>
 #include <set>
 #include <utility>
@@ -27,33 +27,9 @@ constexpr std::size_t kExpandedInOneTurn = 2 << 20;
 constexpr std::chrono::milliseconds kQueueReadPause{200};
 // Each read expands a whole batch, so a window that is nearly full takes more records only this often.
 constexpr std::chrono::milliseconds kTopUpEvery{50};
-constexpr std::size_t kLetterBytesAtOnce = 1 << 20;
-
-DeadLetter letter_of(const groups::Window::Slot& slot, const QueueName& name, bool copies) {
-    const auto text = [](std::optional<ByteView> bytes) {
-        return bytes ? std::optional{std::string{as_text(*bytes)}} : std::nullopt;
-    };
-    const std::string prefix = "__dlq.errors.";
-    DeadLetter letter;
-    if (copies && !slot.is_deleted) {
-        Record record = slot.record();
-        letter = {text(record.key), text(record.value)};
-        while (const std::optional<RecordHeader> header = take_header(record.headers)) {
-            if (!header->key.starts_with(prefix))
-                letter.headers.push_back({std::string{header->key}, text(header->value)});
-        }
-    }
-    const bool is_rejected = slot.state == groups::RecordState::kRejected;
-    letter.headers.insert(letter.headers.end(),
-                          {{prefix + "topic", name.topic->name},
-                           {prefix + "partition", std::to_string(name.index)},
-                           {prefix + "offset", std::to_string(slot.offset)},
-                           {prefix + "group", name.group},
-                           {prefix + "delivery.count", std::to_string(slot.deliveries)},
-                           {prefix + "message", is_rejected ? "a worker has rejected the record"
-                                                            : "the record has reached the delivery limit"}});
-    return letter;
-}
+constexpr std::chrono::seconds kReadMemoryWait{1};
+// The worker for which a record was read may have taken another one.
+constexpr std::chrono::milliseconds kLoanLife{500};
 
 // Only an omitted event has a header there, which gives its size.
 std::int64_t bytes_in_prelude(Record record) {
@@ -100,7 +76,7 @@ Failure LiveQueue::accept(const Result<ShareTerms>& terms) {
         if (!stored->exists() || view.partition == nullptr) return;
         MR_LOG_WARN("a queue has dropped its progress", {"group", name_.scope + "/" + escaped_group_id(name_.group)},
                     {"topic", name_.topic->name}, {"partition", name_.index}, {"cause", cause},
-                    {"from", stored->next_unfinished(0)}, {"to", next}, {"locks", stored->locked()});
+                    {"from", stored->start()}, {"to", next}, {"locks", stored->locked()});
     };
     if (!reset || view.partition == nullptr) {
         close_window();
@@ -126,7 +102,7 @@ Failure LiveQueue::accept(const Result<ShareTerms>& terms) {
         groups::QueueHead head{terms->nonce,      reset->number,   0, coordinator_->recoveries(),
                                name_.topic->name, partition().name};
         // A group that began again at the end must not skip what its predecessor had left.
-        if (is_recovered && (!is_other || reset->offset >= stored->next_unfinished(0))) {
+        if (is_recovered && (!is_other || reset->offset >= stored->start())) {
             head.dead = stored->head().dead;
             stored->set_head(std::move(head));
         } else {
@@ -148,6 +124,12 @@ Failure LiveQueue::accept(const Result<ShareTerms>& terms) {
     if (!window_) {
         queue_ = stored;
         counted_dead_ = queue_->head().dead;
+        counted_deleted_ = queue_->account().deleted;
+        if (container_->may_use(feature::kQueueAccounts)) queue_->store_accounts();
+        if (groups::QueueAccount account = queue_->account(); account.watched_from < 0) {
+            account.watched_from = view.end.number();
+            queue_->set_account(account);
+        }
         window_.emplace(*queue_, terms->settings, coordinator_->now());
     } else if (settings() != terms->settings) {
         if (settings().is_committed != terms->settings.is_committed) ++generation_;
@@ -180,15 +162,12 @@ bool LiveQueue::follow_partition() {
     may_grow_ = !view.partition->open.empty();
     if (const std::int64_t start = partition().start(view.start.number());
         std::exchange(start_, start) != start || window_->filled() < start) {
-        // The window counts those that were delivered before.
         const std::int64_t first = std::max(window_->filled(), std::min(start, partition().first_offset));
-        std::int64_t unseen = offsets_between(first, start, view.partition->gaps);
-        for (const auto& run : queue_->runs(first, start))
-            unseen -= offsets_between(run.first, run.end, view.partition->gaps);
         // A prelude's offsets count bytes, so its lost part stands for one record.
-        count_deleted(unseen + (window_->filled() < first ? 1 : 0));
-        std::int64_t cursor = 0;
-        window_->pass(cursor, start);
+        if (window_->filled() < first) window_->lose({window_->filled(), first, 1});
+        window_->lose(unseen_between(first, start));
+        window_->truncate(start);
+        notify();
         read_failure_ = {};
     }
     // A cleaning of any segment may have removed any record, and nobody may get its bytes afterwards.
@@ -205,43 +184,63 @@ bool LiveQueue::follow_partition() {
 
 void LiveQueue::account() {
     std::atomic<std::size_t>* kind = nullptr;
-    if (window_ && (window_->size() > 0 || window_->filled() < readable_end_))
+    if (window_ && (window_->size() > 0 || window_->filled() < readable_end_ || !queue_->backlogs().empty()))
         kind = is_busy() ? &service_.busy_windows : &service_.idle_windows;
     if (kind != counted_in_) {
         if (counted_in_ != nullptr) --*counted_in_;
         if ((counted_in_ = kind) != nullptr) ++*kind;
     }
-    // A busy window may exceed its limit by half, for the records that it reads again.
+    // A busy window takes up to five quarters of its limit, and an idle one half of it. That leaves a quarter of the
+    // memory to loans and letters.
     if (kind != nullptr) {
         const bool keeps_bytes = kind == &service_.busy_windows;
         window_->set_limit(
             std::min(service_.window_bytes_max() / (keeps_bytes ? 2 : 4) / *kind, groups::kWindowBytesMax),
             keeps_bytes);
     }
+    if (loan_ && (!window_ || !window_->has_bytes(loan_->record.offset) ||
+                  (now() >= loan_->until && service_.record_memory.waiting() > 0)))
+        end_loan();
     const std::size_t bytes = window_ ? window_->weight() : 0;
     service_.window_bytes += bytes - std::exchange(counted_bytes_, bytes);
+}
+
+void LiveQueue::end_loan() {
+    if (window_ && loan_) window_->drop_bytes(loan_->record.offset, loan_->record.offset + 1);
+    loan_.reset();
 }
 
 void LiveQueue::catch_up(bool asks) {
     must_ask_ = must_ask_ || asks;
     wanted_end_ = topics::PartitionView{*container_, partition().name}.end.number();
-    if (asks || !is_current()) notify();
+    wants_key_ = !is_open() || queue_->failed() > 0;
+    if (asks || wants_key_ || !is_current()) notify();
 }
 
 bool LiveQueue::is_current() {
     if (!is_open()) return !is_asking();
-    return !follow_partition() || (!is_reading_ && !next_read());
+    return !follow_partition() || (!is_reading_ && !next_read(true));
 }
 
-std::optional<std::int64_t> LiveQueue::next_read() const {
+bool LiveQueue::has_status() {
+    if (!is_open()) return !is_asking();
+    if (!follow_partition() || read_failure_) return true;
+    if (wants_key_ || window_->lacking_key()) return false;
+    return ready() > 0 || window_->lacking() || is_current();
+}
+
+std::optional<groups::Window::Lack> LiveQueue::next_read(bool may_pay) const {
+    using Lack = groups::Window::Lack;
     if (now() < read_at_) return std::nullopt;
-    if (const std::optional<std::int64_t> lacking = window_->lacking()) return lacking;
+    std::optional<Lack> lack = window_->lacking(may_pay && (!loan_ || now() >= loan_->until));
+    if (const auto key = window_->lacking_key(); key && !read_failure_) lack = {*key};
+    if (lack && !reads_on_first_) return lack;
     const std::int64_t filled = window_->filled();
-    if (filled >= readable_end_ || (!is_busy() && filled >= wanted_end_) || !window_->has_room()) return std::nullopt;
-    if (!window_->has_room(3) && (window_->ready() > 0 || now() < top_up_at_)) return std::nullopt;
+    if (filled >= readable_end_ || (!is_busy() && filled >= wanted_end_) || !window_->has_room()) return lack;
+    if (!window_->has_room(3) && (window_->unblocked() > 0 || now() < top_up_at_)) return lack;
     // The other windows may not have shrunk to their shares yet.
-    if (window_->size() > 0 && service_.window_bytes > service_.window_bytes_max()) return std::nullopt;
-    return filled;
+    if (window_->unblocked() > 0 && service_.window_bytes > service_.window_bytes_max()) return lack;
+    return Lack{filled};
 }
 
 Task<topics::Fetched> LiveQueue::fetch(std::int64_t offset, MemoryBudget::Grant& grant) {
@@ -259,36 +258,61 @@ Task<topics::Fetched> LiveQueue::fetch(std::int64_t offset, MemoryBudget::Grant&
         grant = std::move(prelude->grant);
         co_return fetched;
     }
-    const topics::FetchRequest request{offset, kQueueReadBytes, true, settings().is_committed};
+    topics::FetchRequest request{offset, kQueueReadBytes, true, settings().is_committed};
     fetched = loop_.partitions.fetch_now(*container_, partition().name, request);
     if (fetched.status != topics::Status::kNotCached) co_return fetched;
+    // Nothing says how large the first batch is, so only a second try reserves memory for a large one.
     Clock& clock = loop_.runtime.clock;
-    grant = co_await take_memory(loop_.shared.read_back_memory, kQueueReadBytes + kReadExtraBytes, clock,
-                                 Deadline::after(clock, std::chrono::seconds{1}));
-    if (grant && !is_over()) fetched = co_await loop_.partitions.fetch(container_, partition().name, request);
+    for (const bool is_large : {false, true}) {
+        const std::size_t bytes = is_large ? 2 * topics::Partitions::kRecordBytesMax : kQueueReadBytes;
+        grant = {};
+        grant = co_await take_memory(loop_.shared.read_back_memory, bytes + kReadExtraBytes, clock,
+                                     Deadline::after(clock, kReadMemoryWait));
+        if (!grant || is_over()) break;
+        request.first_whole = is_large;
+        fetched = co_await loop_.partitions.fetch(container_, partition().name, request);
+        if (fetched.status != topics::Status::kOk || fetched.bytes > 0 || !fetched.has_more) break;
+    }
     co_return fetched;
 }
 
 Task<void> LiveQueue::read() {
-    const std::optional<std::int64_t> offset = is_open() && follow_partition() ? next_read() : std::nullopt;
-    if (!offset) co_return;
+    const auto lack = is_open() && follow_partition() ? next_read(has_taker()) : std::nullopt;
+    if (!lack) co_return;
+    reads_on_first_ = lack->offset < window_->filled();
+    if (lack->unpaid_bytes == 0) co_return co_await read_at(lack->offset, false);
+    end_loan();
+    Clock& clock = loop_.runtime.clock;
+    MemoryBudget::Grant grant = co_await take_memory(service_.record_memory, lack->unpaid_bytes, clock,
+                                                     Deadline::after(clock, kReadMemoryWait));
+    if (!grant || !is_open() || !has_taker()) co_return;
+    co_await read_at(lack->offset, true);
+    loan_ = Loan{std::move(grant), *lack, now() + kLoanLife};
+    account();
+}
+
+Task<void> LiveQueue::read_at(std::int64_t offset, bool is_paid) {
     const auto before = std::pair{generation_, cleanings_};
     MemoryBudget::Grant grant;
-    const topics::Fetched fetched = co_await fetch(*offset, grant);
+    const topics::Fetched fetched = co_await fetch(offset, grant);
     if (!is_open() || !follow_partition()) co_return;
     account();
-    if (before != std::pair{generation_, cleanings_} || *offset < start_ || *offset > window_->filled()) co_return;
-    std::int64_t cursor = *offset;
+    if (before != std::pair{generation_, cleanings_} || offset < start_ || offset > window_->filled()) co_return;
+    groups::Window::Read read{offset, is_paid};
     read_failure_ = fetched.status == topics::Status::kOutOfRange ? Failure{} : failure_of(fetched, loop_);
-    if (const Result<void> absorbed = absorb(fetched, cursor); !absorbed)
-        read_failure_ = {Code::kCorruptMessage, "offset " + std::to_string(cursor) + ": " + absorbed.error().detail()};
+    if (const Result<void> absorbed = absorb(fetched, read); !absorbed) {
+        read_failure_ = {Code::kCorruptMessage,
+                         "offset " + std::to_string(read.cursor) + ": " + absorbed.error().detail()};
+    }
+    window_->end_read(read);
     loop_.decompressor.trim(kExpandedInOneTurn);
-    if (read_failure_ || cursor == *offset) read_at_ = now() + (read_failure_ ? kQueueReadPause : kTopUpEvery);
+    if (read_failure_ || read.cursor == offset) read_at_ = now() + (read_failure_ ? kQueueReadPause : kTopUpEvery);
     if (!window_->has_room()) top_up_at_ = now() + kTopUpEvery;
     account();
 }
 
-Result<void> LiveQueue::absorb(const topics::Fetched& fetched, std::int64_t& cursor) {
+Result<void> LiveQueue::absorb(const topics::Fetched& fetched, groups::Window::Read& read) {
+    const std::int64_t& cursor = read.cursor;
     ByteBuffer joined;
     joined.reserve(fetched.bytes);
     for (const Bytes& piece : fetched.pieces) joined.append(piece);
@@ -301,12 +325,15 @@ Result<void> LiveQueue::absorb(const topics::Fetched& fetched, std::int64_t& cur
         cleanings_ > 0 ||
         std::ranges::any_of(container_->partitions().find(partition().name)->segments,
                             [this](container::SegmentKey key) { return !container_->losses(key).empty(); });
-    // A cleaning or an accepted loss may have taken records before the window reached them. Their offsets look like
-    // those of dropped markers, so they are logged, but raise no alert.
+    // A cleaning or an accepted loss may have taken records before the window reached them. Those that were gone
+    // before the queue began are none of its dead, but nothing tells them from the others, so they are only logged.
     const auto pass_cleaned = [&](std::int64_t until) {
         if (until <= cursor || is_prelude || !may_lack_records) return;
-        unreported_deleted_ += unfinished_between(std::max(window_->filled(), partition().first_offset), until);
-        window_->pass(cursor, until);
+        const std::int64_t first = std::max(window_->filled(), partition().first_offset);
+        const std::int64_t watched = std::max(first, std::min(queue_->account().watched_from, until));
+        unlogged_deleted_ += unseen_between(first, watched).records;
+        window_->lose(unseen_between(watched, until));
+        window_->pass(read, until);
     };
     for (ByteView rest = joined.view(); !rest.empty() && expanded < kExpandedInOneTurn;) {
         MR_TRY(const BatchHeader header, read_batch_header(rest));
@@ -316,58 +343,35 @@ Result<void> LiveQueue::absorb(const topics::Fetched& fetched, std::int64_t& cur
         for (; abort != fetched.aborted.end() && abort->first_offset < end; ++abort) aborting.insert(abort->producer);
         if (header.control) {
             aborting.erase(header.producer_id);
-            if (is_prelude && end > window_->filled()) ++unreported_deleted_;
+            if (is_prelude && end > window_->filled()) ++unlogged_deleted_;
         } else if (header.transactional && aborting.contains(header.producer_id)) {
             // Later records of their keys pass these, so no other isolation level may bring them back. The window has
             // no slots here.
             if (settings().is_ordered && queue_->runs(cursor, end).empty() && cursor >= window_->filled())
                 queue_->put({{cursor, end, {groups::RecordState::kFinished}}});
-        } else if (queue_->next_unfinished(cursor) < end) {
+        } else if (queue_->next_unfinished(cursor) < end || !queue_->backlogs().empty()) {
             MR_TRY(RecordWalk walk, RecordWalk::open(rest, loop_.decompressor));
             expanded += walk.remaining_bytes();
             for (Record record; walk.next(record);) {
                 const std::int64_t offset = header.base_offset + record.offset_delta;
-                if (is_prelude && offset - bytes_in_prelude(record) >= window_->filled()) ++unreported_deleted_;
+                if (is_prelude && offset - bytes_in_prelude(record) >= window_->filled()) ++unlogged_deleted_;
                 pass_cleaned(offset);
-                if (!window_->offer(cursor, offset, record, header.log_append_time)) return ok();
+                if (!window_->offer(read, offset, record, header.log_append_time)) return ok();
             }
             MR_TRY_VOID(walk.status());
             pass_cleaned(end);
         }
-        window_->pass(cursor, end);
+        window_->pass(read, end);
         rest = rest.subspan(header.size);
     }
     return ok();
 }
 
-Task<void> LiveQueue::write_letters() {
-    if (is_in_prelude()) co_await loop_.shared.topics.refresh();
-    if (!is_open() || container_->refusal() || may_miss_truncation() || !follow_partition()) co_return;
-    const std::uint64_t generation = generation_;
-    const std::string target = settings().dead_letters;
-    std::vector<std::int64_t> offsets;
-    std::vector<DeadLetter> letters;
-    for (const groups::Window::Slot* const slot : window_->next_letters(kLetterBytesAtOnce)) {
-        offsets.push_back(slot->offset);
-        letters.push_back(letter_of(*slot, name_, settings().copies_dead));
-    }
-    // Otherwise a record could have a letter, and still be accepted after a crash.
-    if (letters.empty() || !co_await container_->wait_settled(store())) co_return;
-    Result<void> written = Error{ErrorCode::kFailedPrecondition, "the group reads that topic itself; name another"};
-    if (target != name_.topic->name) written = co_await service_.write(name_.scope, target, std::move(letters));
-    if (!is_open() || generation != generation_) co_return;
-    if (written) {
-        for (const std::int64_t offset : offsets) window_->bury(offset);
-        letter_trouble_.clear();
-        write_backoff_.reset();
-        co_return;
-    }
-    write_at_ = now() + write_backoff_.next();
-    const std::string trouble = "cannot write dead letters to topic '" + target + "': " + written.error().detail();
-    if (std::exchange(letter_trouble_, trouble).empty() && loop_.refusals.line(now())) {
-        MR_LOG_WARN("a queue keeps its dying records", {"group", name_.scope + "/" + escaped_group_id(name_.group)},
-                    {"reason", trouble});
-    }
+groups::RecordSpan LiveQueue::unseen_between(std::int64_t first, std::int64_t end) const {
+    const std::vector<std::int64_t>& gaps = container_->partitions().find(partition().name)->gaps;
+    groups::RecordSpan span{first, end, offsets_between(first, end, gaps)};
+    for (const auto& run : queue_->runs(first, end)) span.records -= offsets_between(run.first, run.end, gaps);
+    return span;
 }
 
 std::int64_t LiveQueue::unfinished_between(std::int64_t first, std::int64_t end) const {
@@ -389,38 +393,64 @@ void LiveQueue::describe(records::KafkaQueue& status) {
     status.set_index(name_.index);
     status.set_end(topics::PartitionView{*container_, partition().name}.end.number());
     const groups::Window::Slot* const oldest = window_->oldest();
-    status.set_start(oldest != nullptr ? oldest->offset : window_->filled());
+    std::int64_t start = oldest != nullptr ? oldest->offset : window_->filled();
+    for (const auto& [key, backlog] : queue_->backlogs()) start = std::min(start, backlog.first);
+    status.set_start(start);
     const auto waiting_before = [this](std::int64_t end) {
-        const std::int64_t all =
-            static_cast<std::int64_t>(window_->size()) + unfinished_between(window_->filled(), end);
+        const std::int64_t all = static_cast<std::int64_t>(window_->size()) + window_->backlog_records() +
+                                 unfinished_between(window_->filled(), end);
         return std::max<std::int64_t>(all - queue_->locked() - queue_->dying(), 0);
     };
     status.set_waiting(waiting_before(status.end()));
     status.set_locked(queue_->locked());
-    status.set_dying(queue_->dying());
+    // The letter about deleted records counts as one.
+    status.set_dying(queue_->dying() + (queue_->account().lost.records > 0 ? 1 : 0));
     status.set_dead(queue_->head().dead);
-    const std::int64_t free = settings().is_ordered ? static_cast<std::int64_t>(window_->unblocked())
-                                                    : waiting_before(readable_end_) - queue_->paused();
+    status.set_dropped(queue_->account().dropped);
+    status.set_deleted(queue_->account().deleted);
+    status.set_unreported(queue_->account().unreported);
+    status.set_paused(queue_->paused());
+    status.set_failing(queue_->failing());
+    status.set_delivery_limit(settings().delivery_limit);
+    std::int64_t free = static_cast<std::int64_t>(window_->unblocked());
+    if (!settings().is_ordered && !window_->has_too_many_failed())
+        free = waiting_before(readable_end_) - queue_->paused() - static_cast<std::int64_t>(window_->failing_ready());
+    else if (free == 0 && !window_->has_too_many_failed() && window_->may_find_more(readable_end_))
+        free = 1;
     status.set_workable(std::clamp<std::int64_t>(free + queue_->locked(), 0, settings().locks_max));
-    const std::int64_t wall_ms =
-        std::chrono::floor<groups::Time>(loop_.runtime.clock.wall_now().time_since_epoch()).count();
+    if (const std::optional<groups::Queue::Run> worst = window_->worst()) {
+        records::KafkaQueue::Failing& failing = *status.mutable_failing_record();
+        const std::optional<std::string> key = window_->key_of(worst->first);
+        failing.set_offset(worst->first);
+        failing.set_key(key.value_or(""));
+        failing.set_has_key(key.has_value());
+        failing.set_deliveries(worst->mark.deliveries);
+        failing.set_next_try_ms(worst->mark.state == groups::RecordState::kLocked
+                                    ? -1
+                                    : std::max<std::int64_t>((worst->until - coordinator_->now()).count(), 0));
+    }
     if (oldest != nullptr && oldest->timestamp >= 0)
-        status.set_oldest_age_ms(std::max<std::int64_t>(wall_ms - oldest->timestamp, 0));
+        status.set_oldest_age_ms(std::max<std::int64_t>(wall_ms() - oldest->timestamp, 0));
     if (const auto [blocker, blocked] = window_->blocker(); blocker != nullptr) {
         status.set_blocking_offset(blocker->offset);
         status.set_blocking_holder(queue_->mark_at(blocker->offset).holder);
         status.set_blocked(static_cast<std::int64_t>(blocked));
     }
-    if (const Failure why = failure())
-        status.set_trouble(why.message);
-    else if (queue_->dying() > 0 && !letter_trouble_.empty())
-        status.set_trouble(letter_trouble_);
-    else if (window_->awaits_older_locks())
-        status.set_trouble("the order or the isolation has changed, so records wait until the older locks have ended");
-    else if (coordinator_->room_for_locks(key_, *queue_) == 0)
-        status.set_trouble("the groups have no memory for locks; delete unused groups, or raise kafka-memory-bytes");
-    else if (!window_->has_room() && window_->unblocked() == 0 && window_->filled() < readable_end_)
-        status.set_trouble("the window is full of records that are locked or must wait, so later ones wait too");
+    status.set_trouble(trouble());
+}
+
+std::string LiveQueue::trouble() const {
+    if (const Failure why = failure()) return why.message;
+    if (has_letters() && !letter_trouble_.empty()) return letter_trouble_;
+    if (window_->awaits_older_locks())
+        return "after a retry, or a change of order or isolation, records wait until the older locks have ended";
+    if (coordinator_->room_for_locks(key_, *queue_) == 0)
+        return "the groups have no memory for locks; delete unused groups, or raise kafka-memory-bytes";
+    if (window_->has_too_many_failed())
+        return "so many records have failed that new ones wait; mend the workers, or raise kafka-memory-bytes";
+    if (window_->unblocked() == 0 && window_->filled() < readable_end_ && !window_->may_find_more(readable_end_))
+        return "the window is full of records that are locked or must wait, so later ones wait too";
+    return "";
 }
 
 }  // namespace millrace::kafka::queue_service

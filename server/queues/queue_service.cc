@@ -16,23 +16,14 @@ constexpr std::chrono::minutes kLetterWriterLife{10};
 
 Error stopping_queues() { return {ErrorCode::kUnavailable, "the server is stopping"}; }
 
-// A letter that no record can hold would block its key for ever, so it goes without its copy.
-Result<bool> stage_letter(client::WriterCore& writer, DeadLetter& letter, const EventWriter::Acknowledged& done) {
-    EventRecord record{letter.key, letter.value, std::move(letter.headers)};
-    Result<bool> staged = writer.write_record(record, done);
-    if (staged || !staged.error().is(ErrorCode::kTooLarge)) return staged;
-    std::erase_if(record.headers, [](const EventHeader& one) { return !one.name.starts_with("__dlq.errors."); });
-    record.headers.push_back(
-        {std::string{topics::Partitions::kOmittedHeader}, std::to_string(record.value.value_or("").size())});
-    record.value = "";
-    if (record.key) record.key = record.key->substr(0, topics::Partitions::kRecordBytesMax / 2);
-    return writer.write_record(record, done);
-}
-
 }  // namespace
 
 QueueService::QueueService(Shared& shared, LocalGroups& local, GroupAdmin& admin)
-    : shared_{shared}, local_{local}, admin_{admin} {
+    : record_memory{shared.options.memory_bytes / 24},
+      letter_memory{shared.options.memory_bytes / 24},
+      shared_{shared},
+      local_{local},
+      admin_{admin} {
     local.set_queues(*this);
 }
 QueueService::~QueueService() = default;
@@ -60,14 +51,8 @@ Task<QueueService::Terms> QueueService::ask_terms(std::string scope, std::string
     });
 }
 
-Task<Result<void>> QueueService::write(std::string scope, std::string topic, std::vector<DeadLetter> letters) {
-    co_return co_await on(shared_.main.executor, [&] { return write_here(scope, topic, letters); });
-}
-
-Task<Result<void>> QueueService::write_here(const std::string& scope, const std::string& name,
-                                            std::vector<DeadLetter>& letters) {
-    if (is_shut_) co_return stopping_queues();
-    MR_CO_TRY(const TopicHandle topic, co_await shared_.topics.find(scope, name));
+Task<Result<TopicHandle>> QueueService::find_letter_topic(std::string scope, std::string name) {
+    MR_CO_TRY(TopicHandle topic, co_await shared_.topics.find(std::move(scope), std::move(name)));
     if (const auto takes = topic->settings.find(groups::kTakesDeadLettersSetting);
         takes == topic->settings.end() || takes->second != "true")
         co_return Error{ErrorCode::kFailedPrecondition,
@@ -75,14 +60,25 @@ Task<Result<void>> QueueService::write_here(const std::string& scope, const std:
     if (topic->applied.compacts)
         co_return Error{ErrorCode::kFailedPrecondition,
                         "compaction would drop letters; set its cleanup.policy to delete"};
+    co_return topic;
+}
+
+Task<Result<void>> QueueService::write(TopicHandle topic, std::int32_t source, std::vector<DeadLetter> letters) {
+    co_return co_await on(shared_.main.executor, [&] { return write_here(*topic, source, letters); });
+}
+
+Task<Result<void>> QueueService::write_here(const Topic& topic, std::int32_t source, std::vector<DeadLetter>& letters) {
+    if (is_shut_) co_return stopping_queues();
     if (!client_) client_ = std::make_unique<NodeClient>(shared_.main, shared_.options, shared_.control);
-    while (!writers_.contains(topic->id)) {
-        MR_CO_TRY(const auto opened, co_await client::WriterCore::open(client_->core(), topic->stream, {}));
-        if (!writers_.try_emplace(topic->id, Writer{opened}).second) co_await opened->stop();
+    const std::pair id{topic.id, topic.partitions.size()};
+    while (!writers_.contains(id)) {
+        MR_CO_TRY(const auto opened, co_await client::WriterCore::open(client_->core(), topic.stream, {}));
+        if (!writers_.try_emplace(id, Writer{opened}).second) co_await opened->stop();
     }
     Clock& clock = shared_.main.clock;
-    const std::shared_ptr<client::WriterCore> writer = writers_.at(topic->id).core;
-    const MonotonicTime until = (writers_.at(topic->id).used_at = clock.now()) + kLetterLimit;
+    const std::shared_ptr<client::WriterCore> writer = writers_.at(id).core;
+    const MonotonicTime until = (writers_.at(id).used_at = clock.now()) + kLetterLimit;
+    const KeyRange& keys = topic.partitions[static_cast<std::size_t>(source) % topic.partitions.size()].keys;
 
     struct Progress {
         std::size_t left = 0;
@@ -94,7 +90,10 @@ Task<Result<void>> QueueService::write_here(const std::string& scope, const std:
         if (--progress->left == 0 || !result) written_.notify_all();
     };
     for (auto next = letters.begin(); next != letters.end() && progress->result; ++next) {
-        if (const Result<bool> staged = stage_letter(*writer, *next, done); !staged) done(staged.error());
+        const DeadLetter letter = std::move(*next);
+        const Result<void> staged =
+            writer->write_frame((keys.low + keys.high) / 2, letter.head.view(), as_text(letter.value.view()), done);
+        if (!staged) done(staged.error());
     }
     letters.clear();
     while (progress->left > 0 && progress->result && !is_shut_ && clock.now() < until)

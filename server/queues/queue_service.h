@@ -18,7 +18,7 @@
 
 #include "common/runtime/permits.h"
 #include "common/telemetry/metrics.h"
-#include "millrace/event_record.h"
+#include "server/queues/dead_letters.h"
 #include "server/queues/share_terms.h"
 
 namespace millrace::client {
@@ -36,18 +36,13 @@ class LiveQueues;
 struct QueueMetrics {
     telemetry::Counter& delivered =
         telemetry::counter("millrace_queues_delivered_records_total", "Records sent to the workers of share groups");
-    telemetry::Counter& dead = telemetry::counter("millrace_queues_dead_records_total",
-                                                  "Records given up after a rejection or at the delivery limit");
+    telemetry::Counter& dead =
+        telemetry::counter("millrace_queues_dead_records_total",
+                           "Records given up after a rejection, at the delivery limit, or by a deletion");
     telemetry::Counter& deleted = telemetry::counter(
         "millrace_queues_deleted_records_total", "Records that were deleted before a share group had finished them");
     telemetry::Gauge& memory =
         telemetry::gauge("millrace_queues_memory_bytes", "Estimated memory of the records in the windows of queues");
-};
-
-struct DeadLetter {
-    std::optional<std::string> key{};
-    std::optional<std::string> value{};
-    std::vector<EventHeader> headers{};
 };
 
 class QueueService final : public QueueStatuses {
@@ -72,8 +67,11 @@ public:
 
     // The answer is to a question that was put after this call began. Callers share it.
     Task<Terms> ask_terms(std::string scope, std::string group);
-    // Returns once all are durable. After an error, some may be.
-    Task<Result<void>> write(std::string scope, std::string topic, std::vector<DeadLetter> letters);
+    // Fails unless the topic exists, and takes dead letters.
+    Task<Result<TopicHandle>> find_letter_topic(std::string scope, std::string name);
+    // Writes to the partition with the source's number, modulo their count. Returns once all are durable. After an
+    // error, some may be.
+    Task<Result<void>> write(TopicHandle topic, std::int32_t source, std::vector<DeadLetter> letters);
 
     // For all windows together. They are caches, so they use the memory that the groups leave free.
     std::size_t window_bytes_max() const;
@@ -85,6 +83,9 @@ public:
     Task<void> close();
 
     const QueueMetrics metrics;
+    // One record always fits into each of these, but only once on the node.
+    MemoryBudget record_memory;  // for the records that exceed the limits of their windows
+    MemoryBudget letter_memory;
     std::atomic<std::size_t> queues{0};
     // The windows with records, with and without workers.
     std::atomic<std::size_t> busy_windows{0};
@@ -104,7 +105,7 @@ private:
         MonotonicTime used_at{};
     };
 
-    Task<Result<void>> write_here(const std::string& scope, const std::string& name, std::vector<DeadLetter>& letters);
+    Task<Result<void>> write_here(const Topic& topic, std::int32_t source, std::vector<DeadLetter>& letters);
 
     Shared& shared_;
     LocalGroups& local_;
@@ -114,7 +115,8 @@ private:
     std::map<std::pair<std::string, std::string>, Question> questions_;
     Permits asking_{64};
     std::unique_ptr<NodeClient> client_;
-    std::map<std::uint64_t, Writer> writers_;  // by the topic's id
+    // By the topic's id and count of partitions, because a writer that meets new partitions routes by key.
+    std::map<std::pair<std::uint64_t, std::size_t>, Writer> writers_;
     bool is_shut_ = false;
     Signal written_;
 };

@@ -53,9 +53,8 @@ Task<Failure> describe_loop_queues(Subrequest& subrequest, LiveQueues& live, con
     }
     std::map<ContainerId, ContainerHandle> containers;
     for (const QueueHandle& queue : queues) {
-        co_await queue->wait_for(subrequest, deadline.when(), [&] {
-            return asks ? !queue->is_asking() : queue->is_current() || queue->ready() > 0;
-        });
+        co_await queue->wait_for(subrequest, deadline.when(),
+                                 [&] { return asks ? !queue->is_asking() : queue->has_status(); });
         // A queue that opens later asks by itself.
         if (!queue->is_open()) continue;
         if (asks && !queue->has_fresh_terms())
@@ -86,6 +85,12 @@ void add_queue_to(records::KafkaQueue& sum, const records::KafkaQueue& one) {
     sum.set_locked(sum.locked() + one.locked());
     sum.set_dying(sum.dying() + one.dying());
     sum.set_dead(sum.dead() + one.dead());
+    sum.set_dropped(sum.dropped() + one.dropped());
+    sum.set_deleted(sum.deleted() + one.deleted());
+    sum.set_unreported(sum.unreported() + one.unreported());
+    sum.set_paused(sum.paused() + one.paused());
+    sum.set_failing(sum.failing() + one.failing());
+    sum.set_delivery_limit(std::max(sum.delivery_limit(), one.delivery_limit()));
     sum.set_workable(sum.workable() + one.workable());
     sum.set_oldest_age_ms(std::max(sum.oldest_age_ms(), one.oldest_age_ms()));
     if (sum.trouble().empty()) sum.set_trouble(one.trouble());

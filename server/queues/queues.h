@@ -46,6 +46,8 @@ struct Taken {
     std::vector<Range> ranges{};  // the offsets of the locked records, ascending
     std::chrono::milliseconds lock{0};
     MemoryBudget::Grant grant{};  // for the encoded records
+    std::uint64_t session = 0;    // as in the request
+    bool is_repeat = false;       // an earlier reply may have brought the worker these records
 };
 // Copies the records of a take into its port's reply, and returns their size there. `bytes` estimates that size. The
 // records are valid only during the call, and no worker may get them if the take then fails.

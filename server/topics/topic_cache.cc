@@ -364,8 +364,12 @@ TopicHandle TopicCache::to_topic(const std::string& scope, const records::Topic&
     const StreamName stream{scope, stream_of_topic(record.name())};
     for (const auto& partition : record.partitions()) {
         const std::string segment = segment_name(stream, SegmentId{partition.first_segment()});
-        topic.partitions.push_back({segment, container_of(segment, containers_), SegmentId{partition.first_segment()},
-                                    partition.first_offset(), partition.prelude_bytes()});
+        topic.partitions.push_back({segment,
+                                    container_of(segment, containers_),
+                                    SegmentId{partition.first_segment()},
+                                    partition.first_offset(),
+                                    partition.prelude_bytes(),
+                                    {partition.low(), partition.high()}});
     }
     for (const auto& setting : record.settings()) topic.settings[setting.name()] = setting.value();
     topic.applied = to_partition_settings(topic.settings, 0);

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "common/base/mutex.h"
+#include "common/model/key_range.h"
 #include "common/model/topic_settings.h"
 #include "proto/records/topic_calls.pb.h"
 #include "segmentstore/groups/topic_ids.h"
@@ -33,6 +34,7 @@ struct Topic {
         SegmentId first_segment{};
         std::int64_t first_offset = 0;  // its container counts from here
         std::int64_t prelude_bytes = 0;
+        KeyRange keys{};
 
         // The first readable offset, given that of the container. A truncation there hides the prelude.
         std::int64_t start(std::int64_t in_container) const {
