@@ -11,11 +11,11 @@ millrace_library(controller
     cluster/quick_returns.cc
     cluster/store_links.cc retention/age_clock.cc retention/choice.cc retention/cut_finder.cc retention/hold.cc
     retention/keeper.cc retention/partition_cuts.cc retention/retention.cc retention/tail.cc
-    retention/topic_choice.cc retention/user_cut.cc
+    retention/topic_facts.cc retention/topic_rules.cc retention/topic_visit.cc retention/user_cut.cc
     scaling/border_grid.cc scaling/key_profile.cc scaling/load_history.cc scaling/merges.cc scaling/planner.cc
     scaling/rate_record.cc scaling/scaler.cc scaling/scaling_metrics.cc scaling/stream_load.cc scopes/scope_deletion.cc
-    segments/requests.cc segments/wire_segments.cc server/cluster_share.cc server/controller.cc server/overview.cc
-    service/change_stream.cc service/copy_calls.cc
+    segments/requests.cc segments/wire_segments.cc server/cluster_share.cc server/controller.cc server/node_facts.cc
+    server/overview.cc service/change_stream.cc service/copy_calls.cc
     service/cut_calls.cc service/handlers.cc service/mark_calls.cc service/partition_calls.cc
     service/protocol.cc service/reader_group_calls.cc
     service/scale_calls.cc service/scope_calls.cc service/segment_calls.cc service/stream_calls.cc

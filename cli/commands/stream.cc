@@ -132,10 +132,13 @@ int print_description(const CommandLine& line, const StreamName& name, const Str
     const bool for_person = describes_for_person(line);
     const std::string state = stream.sealed ? "sealed" : "active";
     const std::int64_t writer_timeout_ms = stream.config.writer_timeout ? stream.config.writer_timeout->count() : 0;
-    std::string text = name.to_string() + ": " + state + ", epoch " + std::to_string(stream.epoch.number()) + ", " +
-                       std::to_string(stream.segments.size()) + " segments, at least " +
-                       std::to_string(stream.config.min_segments) + ", " + spelled(stream.config.scaling) + ", " +
-                       spelled(stream.config.retention, for_person);
+    std::string text =
+        name.to_string() + ": " + state + ", epoch " + std::to_string(stream.epoch.number()) + ", " +
+        std::to_string(stream.segments.size()) + " segments, at least " + std::to_string(stream.config.min_segments) +
+        ", " + spelled(stream.config.scaling) + ", " +
+        (stream.topic && stream.config.retention.by != RetentionPolicy::By::kNothing
+             ? spelled(limits_in({stream.topic->settings.begin(), stream.topic->settings.end()}), for_person)
+             : spelled(stream.config.retention, for_person));
     if (writer_timeout_ms != 0) text += ", writer timeout " + std::to_string(writer_timeout_ms) + " ms";
     if (!copy_of.empty()) text += "\na copy of " + copy_of + ", which refuses writers until 'millrace mirror --finish'";
     if (storage && for_person) {
@@ -226,30 +229,14 @@ int scale_stream(const CommandLine& line, const StreamArguments& arguments) {
     });
 }
 
-// `before` is a recent configuration, and `planned` is what the words make of it.
+// `planned` is what the words make of a recent configuration.
 Result<void> update_policy(const StreamName& name, StreamManager& streams, const PolicyWords& words,
-                           const StreamConfig& before, const StreamConfig& planned) {
-    std::optional<RetentionPolicy> retention;  // overrules the words
-    const ConfigChange change = [&](StreamConfig& config) -> Result<void> {
+                           const StreamConfig& planned) {
+    if (words.empty()) return ok();
+    MR_TRY_VOID(streams.change_configuration(name, [&](StreamConfig& config) -> Result<void> {
         MR_TRY(config, apply(words, config));
-        config.retention = retention.value_or(config.retention);
         return ok();
-    };
-    // A topic shows the sum of its partitions' retention.bytes as its policy, and the server takes a repeated policy
-    // for no change. So a size that the user repeats takes a step through a larger one, and then applies to the whole
-    // topic.
-    const RetentionPolicy& policy = planned.retention;
-    if ((words.retention || words.keep_at_least) && policy == before.retention &&
-        policy.by == RetentionPolicy::By::kBytes && policy.least > 0 &&
-        std::max(policy.least, policy.most) < INT64_MAX) {
-        MR_TRY(const std::string topic, streams.topic_name(name));
-        if (!topic.empty()) {
-            retention = {policy.by, policy.least + 1, policy.most > 0 ? policy.most + 1 : 0};
-            MR_TRY_VOID(streams.change_configuration(name, change));
-            retention = policy;
-        }
-    }
-    MR_TRY_VOID(streams.change_configuration(name, change));
+    }));
     if (!words.min_segments || planned.scaling.by != ScalingPolicy::By::kHand) return ok();
     // The server takes a repeated minimum for no change, but the user has asked for exactly so many segments.
     MR_TRY(const StreamDescription stream, streams.describe(name));
@@ -273,13 +260,23 @@ int update_stream(const CommandLine& line, const StreamArguments& arguments) {
         return fail_usage(line, {ErrorCode::kInvalidArgument, "nothing to change; give at least one option"});
     }
     return with_stream(line, arguments.stream, [&](const StreamName& name, StreamManager& streams) {
-        const auto before = streams.configuration(name);
+        auto before = streams.configuration(name);
         if (!before) return fail(line, before.error());
-        const auto config = apply(arguments.policy, *before);
+        PolicyWords words = arguments.policy;
+        const bool names_limits = words.retention || words.keep_at_least || words.keep_at_most;
+        const auto topic = names_limits ? streams.topic_name(name) : std::string{};
+        if (!topic) return fail(line, topic.error());
+        if (!topic->empty()) before->retention = policy_to_change(words, before->retention);
+        const auto config = apply(words, *before);
         if (!config) return fail_usage(line, config.error());
-        for (const std::string& doubt : doubtful_amounts(arguments.policy, config->retention)) remark(line, doubt);
+        for (const std::string& doubt : doubtful_amounts(words, config->retention)) remark(line, doubt);
+        if (!topic->empty()) {
+            if (const auto changed = change_limits(line, name, streams, words, config->retention); !changed)
+                return fail(line, changed.error());
+            words.retention = words.keep_at_least = words.keep_at_most = std::nullopt;
+        }
         const auto updated = has_partitions      ? set_partitions(line, name, streams, arguments.topic)
-                             : settings->empty() ? update_policy(name, streams, arguments.policy, *before, *config)
+                             : settings->empty() ? update_policy(name, streams, words, *config)
                                                  : streams.change_topic_settings(name, *settings);
         if (!updated) return fail(line, updated.error());
         if (standard_output_closed()) return kDone;
@@ -301,7 +298,7 @@ int truncate_stream(const CommandLine& line, const StreamArguments& arguments) {
     return with_stream(line, arguments.stream, [&](const StreamName& name, StreamManager& streams) {
         const auto place = parse_truncation(line, arguments.at, name);
         if (!place) return fail_usage(line, place.error());
-        const auto position = truncate_at(line, name, streams, *place, arguments.topic.confirmed);
+        const auto position = truncate_at(line, name, streams, *place);
         if (!position) return fail(line, position.error());
         const std::string head = position->to_string();
         const std::string text =
@@ -455,8 +452,7 @@ void add_stream_commands(CLI::App& root, CommandLine& line) {
                      "'millrace read --help' explains times")
         ->required()
         ->type_name("tail|TIME|POSITION|@FILE");
-    truncate->add_flag("--yes", arguments->topic.confirmed,
-                       "Do not ask if a topic's Kafka consumers would lose records behind the position");
+    truncate->add_flag("--yes", arguments->topic.confirmed, "Has no effect, because the command never asks");
 
     add("seal", "Seal a stream: it accepts no more events but stays readable",
         "Examples:\n  millrace stream seal logs/dpkg", seal_stream);

@@ -222,6 +222,36 @@ Result<StreamConfig> apply(const PolicyWords& words, StreamConfig config) {
     return config;
 }
 
+RetentionPolicy policy_to_change(const PolicyWords& words, const RetentionPolicy& shown) {
+    const std::optional<Retention> type = type_of_amount(words.keep_at_most.value_or(""));
+    if (words.retention || words.keep_at_least || type.value_or(shown.by) == shown.by) return shown;
+    return {.by = *type, .least = 0, .most = 0};
+}
+
+TopicSettingChanges limit_changes(const PolicyWords& words, const RetentionPolicy& applied) {
+    const bool by_time = applied.by == Retention::kMilliseconds;
+    const char* const least = by_time ? kAgeSetting : kWholeSizeSetting;
+    const char* const most = by_time ? kMaxAgeSetting : kMaxSizeSetting;
+    TopicSettingChanges changes;
+    if (words.retention) {
+        for (const char* const limit : kLimitSettings) changes[limit];
+        // What the words leave of the policy stays as it is.
+        if (applied.most > 0) changes.erase(most);
+        if (applied.least > 0 && !words.keep_at_least && !type_of_amount(*words.retention)) {
+            changes.erase(least);
+            if (!by_time) changes.erase(kPartitionSizeSetting);
+        }
+    }
+    const auto set = [&changes](const char* limit, std::int64_t amount) {
+        changes[limit] = amount > 0 ? std::optional{std::to_string(amount)} : std::nullopt;
+    };
+    if (words.keep_at_least && !by_time) changes[kPartitionSizeSetting];
+    if (words.keep_at_least || type_of_amount(words.retention.value_or(""))) set(least, applied.least);
+    if (words.keep_at_most == "0") changes[by_time ? kMaxSizeSetting : kMaxAgeSetting];
+    if (words.keep_at_most) set(most, applied.most);
+    return changes;
+}
+
 std::vector<std::string> doubtful_amounts(const PolicyWords& words, const RetentionPolicy& applied) {
     std::vector<std::string> doubts;
     const auto check = [&](const std::string& option, const std::optional<std::string>& text) {
@@ -252,6 +282,21 @@ std::string spelled(const RetentionPolicy& policy, bool in_days) {
     if (policy.by == Retention::kNothing) return "no retention";
     return "to keep at least " + spell_kept(policy.least, policy.by, in_days) +
            (policy.most == 0 ? "" : " and at most " + spell_kept(policy.most, policy.by, in_days));
+}
+
+std::string spelled(const TopicLimits& limits, bool in_days) {
+    std::vector<std::string> least;
+    std::vector<std::string> most;
+    if (limits.age_ms) least.push_back(spell_kept(*limits.age_ms, Retention::kMilliseconds, in_days));
+    if (limits.topic_bytes) least.push_back(spell_kept(*limits.topic_bytes, Retention::kBytes));
+    if (limits.partition_bytes)
+        least.push_back(spell_kept(*limits.partition_bytes, Retention::kBytes) + " in each partition");
+    if (limits.max_age_ms) most.push_back(spell_kept(*limits.max_age_ms, Retention::kMilliseconds, in_days));
+    if (limits.max_bytes) most.push_back(spell_kept(*limits.max_bytes, Retention::kBytes));
+    std::vector<std::string> bounds;
+    if (!least.empty()) bounds.push_back("at least " + join(least, " or "));
+    if (!most.empty()) bounds.push_back("at most " + join(most, " or "));
+    return bounds.empty() ? "no retention" : "to keep " + join(bounds, " and ");
 }
 
 }  // namespace millrace::cli

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "common/base/result.h"
+#include "common/model/topic_limits.h"
 #include "millrace/stream_manager.h"
 
 namespace CLI {
@@ -36,6 +37,10 @@ void add_policy_options(CLI::App& command, PolicyWords& words);
 // Applies the options to `config`. kInvalidArgument: an amount is malformed or does not suit the policy.
 Result<StreamConfig> apply(const PolicyWords& words, StreamConfig config);
 
+// A topic's policy shows only one unit, but its "at most" may have the other. Returns the policy for apply() to change.
+RetentionPolicy policy_to_change(const PolicyWords& words, const RetentionPolicy& shown);
+// The limits that the words set or lift in a topic. `applied` is what apply() has made of them.
+TopicSettingChanges limit_changes(const PolicyWords& words, const RetentionPolicy& applied);
 // Says how apply() read each amount of a retention that people may mean otherwise, such as "7" or "6m".
 std::vector<std::string> doubtful_amounts(const PolicyWords& words, const RetentionPolicy& applied);
 
@@ -43,5 +48,7 @@ std::vector<std::string> doubtful_amounts(const PolicyWords& words, const Retent
 std::string spelled(const ScalingPolicy& policy);
 // "no retention", "to keep at least 168h and at most 720h". With `in_days`, whole days read "7d".
 std::string spelled(const RetentionPolicy& policy, bool in_days = false);
+// "to keep at least 168h or 1GiB in each partition and at most 10GiB"
+std::string spelled(const TopicLimits& limits, bool in_days = false);
 
 }  // namespace millrace::cli

@@ -7,8 +7,10 @@
 #include <CLI/CLI.hpp>
 #include <nlohmann/json.hpp>
 
+#include "cli/controller_call.h"
 #include "cli/render/text_table.h"
 #include "cli/terminal.h"
+#include "client/streams/topic_calls.h"
 #include "common/base/text.h"
 #include "common/model/topic_settings.h"
 #include "server/os/files.h"
@@ -142,6 +144,30 @@ Result<void> set_partitions(const CommandLine& line, const StreamName& name, Str
     }
     MR_TRY_VOID(streams.set_partitions(name, words.partitions));
     return ok();
+}
+
+Result<void> change_limits(const CommandLine& line, const StreamName& name, StreamManager& streams,
+                           const PolicyWords& words, const RetentionPolicy& applied) {
+    MR_TRY(const StreamDescription stream, streams.describe(name));
+    if (!stream.topic) return Error{ErrorCode::kFailedPrecondition, "the stream has just changed. Try again"};
+    const TopicSettings before{stream.topic->settings.begin(), stream.topic->settings.end()};
+    TopicSettingChanges changes = limit_changes(words, applied);
+    std::erase_if(changes, [&](const auto& one) { return !one.second && number_of(before, one.first) < 0; });
+    std::vector<std::string> removed;
+    for (const auto& [limit, value] : changes) {
+        if (!value) removed.push_back(limit + "=" + std::string{value_of(before, limit)});
+    }
+    if (removed.size() < changes.size() && !to_partition_settings(before, 0).deletes) {
+        return Error{
+            ErrorCode::kInvalidArgument,
+            "topic '" + stream.topic->name + "' deletes no old records. Add delete to its cleanup.policy first"};
+    }
+    Result<void> done = Error{ErrorCode::kCancelled, "interrupted before the controller answered"};
+    MR_TRY_VOID(with_controllers(line, [&](Runtime, client::ControllerClient& controller) -> Task<void> {
+        done = co_await client::change_topic_limits(controller, name, changes);
+    }));
+    if (done && !removed.empty()) remark(line, "removed " + join(removed, ", "));
+    return done;
 }
 
 std::string spelled(const TopicDescription& topic, const std::vector<SegmentDescription>& segments) {

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "cli/command.h"
+#include "cli/commands/stream_policy.h"
 
 namespace millrace::cli {
 
@@ -39,5 +40,8 @@ Result<void> set_partitions(const CommandLine& line, const StreamName& name, Str
 
 // Lines with the exact name, the settings and the partitions. `segments` are the stream's current ones.
 std::string spelled(const TopicDescription& topic, const std::vector<SegmentDescription>& segments);
+// Applies the words about retention to a topic, and names the limits that this removes.
+Result<void> change_limits(const CommandLine& line, const StreamName& name, StreamManager& streams,
+                           const PolicyWords& words, const RetentionPolicy& applied);
 
 }  // namespace millrace::cli

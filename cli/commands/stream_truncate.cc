@@ -3,11 +3,9 @@
 
 #include <algorithm>
 
-#include "cli/commands/stream_topic.h"
 #include "cli/controller_call.h"
 #include "cli/terminal.h"
 #include "client/streams/topic_calls.h"
-#include "common/base/text.h"
 #include "proto/records/controller.pb.h"
 
 namespace millrace::cli {
@@ -38,34 +36,10 @@ Result<std::int64_t> safe_time_ms(const CommandLine& line, std::int64_t time_ms)
     return safe_ms;
 }
 
-bool is_compacted(StreamManager& streams, const StreamName& name) {
-    if (const auto topic = streams.topic_name(name); !topic || topic->empty()) return false;
-    const auto stream = streams.describe(name);
-    if (!stream || !stream->topic) return false;
-    const auto policy = stream->topic->settings.find("cleanup.policy");
-    return policy != stream->topic->settings.end() && policy->second.find("compact") != std::string::npos;
-}
-
-Result<void> confirm_excess(const CommandLine& line, StreamManager& streams, const StreamName& name,
-                            const std::vector<std::int64_t>& excess, bool confirmed) {
-    std::vector<std::string> losses;
-    for (std::size_t index = 0; index < excess.size(); ++index) {
-        if (excess[index] > 0)
-            losses.push_back(std::to_string(excess[index]) + " in partition " + std::to_string(index));
-    }
-    if (losses.empty()) return ok();
-    remark(line, "Kafka's consumers read in another order, so they also lose records behind this position: up to " +
-                     join(losses, ", ") + ". Kafka's DeleteRecords cuts at an exact offset");
-    if (is_compacted(streams, name))
-        remark(line,
-               "the topic is compacted, so its next cleaning takes those of transactions from stream readers too");
-    return confirmed ? ok() : ask_to_confirm("Truncate?");
-}
-
 }  // namespace
 
-Result<Position> truncate_at(const CommandLine& line, const StreamName& name, StreamManager& streams, StreamPlace place,
-                             bool confirmed) {
+Result<Position> truncate_at(const CommandLine& line, const StreamName& name, StreamManager& streams,
+                             StreamPlace place) {
     std::int64_t time_ms = 0;
     if (place.time) {
         MR_TRY(time_ms, safe_time_ms(line, since_1970_ms(*place.time)));
@@ -73,29 +47,24 @@ Result<Position> truncate_at(const CommandLine& line, const StreamName& name, St
         place.time = std::chrono::system_clock::time_point{std::chrono::milliseconds{time_ms}};
     }
     MR_TRY(const Position position, locate(place, name, streams));
-    const client::TopicTruncation truncation{{name, position.offsets}, place.tail, time_ms};
-    const Error interrupted{ErrorCode::kCancelled, "interrupted before the controller answered"};
-    Result<std::vector<std::int64_t>> excess = interrupted;
-    MR_TRY_VOID(with_controllers(line, [&](Runtime, client::ControllerClient& controller) -> Task<void> {
-        excess = co_await client::excess_of(controller, truncation);
-    }));
-    if (!excess) return excess.error();
-    MR_TRY_VOID(confirm_excess(line, streams, name, *excess, confirmed));
-    if (excess->empty() || place.position) {
-        MR_TRY_VOID(streams.truncate(name, position));
-        if (excess->empty() && is_compacted(streams, name)) {
-            return Error{ErrorCode::kFailedPrecondition,
-                         "the topic's cleaned records may remain, because the server truncates only by position. "
-                         "Upgrade it, or remove them with Kafka's DeleteRecords"};
-        }
-        return position;
+    Result<bool> is_done = false;
+    if (!place.position) {
+        is_done = Error{ErrorCode::kCancelled, "interrupted before the controller answered"};
+        MR_TRY_VOID(with_controllers(line, [&](Runtime, client::ControllerClient& controller) -> Task<void> {
+            is_done = co_await client::truncate_topic(controller, {position, place.tail, time_ms});
+        }));
     }
-    Result<void> done = interrupted;
-    MR_TRY_VOID(with_controllers(line, [&](Runtime, client::ControllerClient& controller) -> Task<void> {
-        done = co_await client::truncate_topic(controller, truncation);
-    }));
-    MR_TRY_VOID(done);
-    return position;
+    if (!is_done) return is_done.error();
+    if (!*is_done) MR_TRY_VOID(streams.truncate(name, position));
+    MR_TRY(const std::string topic, streams.topic_name(name));
+    if (topic.empty()) return position;
+    MR_TRY(const Position head, streams.head(name));
+    if (!place.tail && head.offsets != position.offsets) {
+        remark(line,
+               "a topic loses only the first offsets of each partition, so some earlier records may remain. Kafka's "
+               "DeleteRecords and --at tail are exact");
+    }
+    return head;
 }
 
 }  // namespace millrace::cli

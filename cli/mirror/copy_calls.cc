@@ -8,12 +8,11 @@ namespace millrace::mirror {
 namespace {
 
 Task<Result<records::Copy>> call_for_copy(client::ControllerClient& controller, std::string_view method,
-                                          StreamName stream, records::CopyRequest request,
-                                          std::optional<client::CallTimeouts> timeouts = {}) {
+                                          StreamName stream, records::CopyRequest request) {
     request.set_scope(stream.scope);
     request.set_stream(stream.stream);
     const auto answer = co_await controller.controllers().call(std::string{method}, request.SerializeAsString(),
-                                                               timeouts.value_or(controller.for_workflow()));
+                                                               controller.for_workflow());
     if (!answer && answer.error().is(ErrorCode::kUnsupported))
         co_return Error{ErrorCode::kUnsupported, "the target cannot hold copies: it is an older Millrace. Upgrade it"};
     if (!answer) co_return answer.error();
@@ -37,12 +36,6 @@ Task<Result<Listing>> list_each_scope(client::ControllerClient& controller, std:
 Task<Result<records::Copy>> describe_copy(client::ControllerClient& controller, StreamName stream,
                                           records::CopyRequest request) {
     return call_for_copy(controller, proto::kDescribeCopyMethod, std::move(stream), std::move(request));
-}
-
-Task<Result<records::Copy>> describe_copy_within(client::ControllerClient& controller, StreamName stream,
-                                                 records::CopyRequest request, std::chrono::nanoseconds time) {
-    return call_for_copy(controller, proto::kDescribeCopyMethod, std::move(stream), std::move(request),
-                         client::CallTimeouts{.tries = time, .reply = {}});
 }
 
 Task<Result<records::Copy>> create_copy(client::ControllerClient& controller, StreamName stream,

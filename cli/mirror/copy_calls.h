@@ -17,9 +17,6 @@ namespace millrace::mirror {
 // Errors of these calls: kNotFound (no such stream, or it has another id), kUnsupported (the server has no copies).
 Task<Result<records::Copy>> describe_copy(client::ControllerClient& controller, StreamName stream,
                                           records::CopyRequest request = {});
-// Gives up after `time`, rather than after the minutes that a workflow may take.
-Task<Result<records::Copy>> describe_copy_within(client::ControllerClient& controller, StreamName stream,
-                                                 records::CopyRequest request, std::chrono::nanoseconds time);
 // Also creates a missing scope. Returns the existing stream if the name is taken.
 Task<Result<records::Copy>> create_copy(client::ControllerClient& controller, StreamName stream,
                                         records::CopyRequest request);

@@ -19,10 +19,6 @@ namespace {
 constexpr std::size_t kFinishesAtOnce = 16;
 constexpr int kGapAttempts = 30;
 constexpr std::chrono::seconds kGapRetry{1};
-// The questions about sizes may read long-term storage, for which a failover must not wait. They all share this time.
-constexpr std::chrono::seconds kSizeQuestions{10};
-// The stores find a cut only to this fraction of the size, and retention's own search may end elsewhere.
-constexpr std::int64_t kCutPrecision = 64;
 
 // The source may have given out later offsets. Returns the offset at which the copied records end.
 Task<Result<std::int64_t>> skip_lost_offsets(BatchCalls& calls, StreamName stream, SegmentId partition,
@@ -39,44 +35,8 @@ Task<Result<std::int64_t>> skip_lost_offsets(BatchCalls& calls, StreamName strea
     co_return found.end;
 }
 
-// A size for the whole topic cuts by the order of arrival, which differs in a copy. So only the share is certain.
-Task<void> warn_of_size(const Context& context, StreamName stream, const records::Topic& topic, Deadline deadline) {
-    const TopicSettings settings = settings_of(topic);
-    const std::int64_t bytes = number_of(settings, "retention.bytes");
-    const bool is_whole =
-        topic.size_rule() == records::SIZE_OF_TOPIC || topic.size_rule() == records::SIZE_FROM_EARLIER;
-    if (!is_whole || bytes < 0 || !to_partition_settings(settings, 0).deletes) co_return;
-    records::CopyRequest request;
-    for (int index = 0; index < topic.partitions_size(); ++index) {
-        records::CopyLimit& limit = *request.add_limits();
-        limit.set_partition(index);
-        limit.set_bytes(bytes - bytes / kCutPrecision);
-    }
-    // Any other value would apply to each partition alone, and could cut a large one that the whole size keeps.
-    const auto warn = [&](const std::string& what) {
-        context.say("retention may delete " + what + ", which the source may have kept. To keep them, set its " +
-                    "retention.bytes to -1 at once");
-    };
-    // A failover must not fail for want of a warning.
-    const Clock& clock = context.target.runtime.clock;
-    Result<records::Copy> copy = Error{ErrorCode::kTimedOut, "the time for this question is over"};
-    if (!deadline.passed(clock))
-        copy = co_await describe_copy_within(context.target.controller, stream, request, deadline.left(clock));
-    if (!copy) {
-        context.say("cannot tell which records of " + topic.name() + " its size cuts: " +
-                    (deadline.passed(clock) ? "the target is too slow, perhaps because of its long-term storage"
-                                            : copy.error().detail()));
-    }
-    if (!copy || copy->reaches_size() != topic.partitions_size()) co_return warn("records of " + topic.name());
-    for (int index = 0; index < topic.partitions_size(); ++index) {
-        const std::int64_t start = std::max<std::int64_t>(topic.partitions(index).start_offset(), 0);
-        if (copy->reaches(index) > start) warn(offsets_title(topic.name(), index, start, copy->reaches(index)));
-    }
-}
-
 // Leaves a gap in each partition, and says where the copied records end.
-Task<Result<std::string>> end_topic(const Context& context, BatchCalls& calls, StreamName stream, std::string name,
-                                    Deadline sizes_by) {
+Task<Result<std::string>> end_topic(const Context& context, BatchCalls& calls, StreamName stream, std::string name) {
     client::ClientCore& target = context.target;
     records::TopicRequest request;
     request.set_scope(stream.scope);
@@ -87,7 +47,6 @@ Task<Result<std::string>> end_topic(const Context& context, BatchCalls& calls, S
     records::Topic topic;
     if (!topic.ParseFromString(reply))
         co_return Error{ErrorCode::kBadRequest, "the controller's description of topic " + name + " is malformed"};
-    co_await warn_of_size(context, stream, topic, sizes_by);
     std::vector<std::string> ends(static_cast<std::size_t>(topic.partitions_size()));
     const std::int64_t now_ms = target.runtime.clock.wall_now().time_since_epoch().count();
     const auto end_partition = [&](std::size_t index) -> Task<Result<void>> {
@@ -120,7 +79,6 @@ Task<Result<void>> finish_without_source(Context context, Patterns patterns) {
     MR_CO_TRY(std::vector<StreamName> streams, co_await list_possible_copies(target.controller, patterns));
     bool matched = false;
     BatchCalls calls{target};
-    const Deadline sizes_by = Deadline::after(target.runtime.clock, kSizeQuestions);
     const auto finish = [&](StreamName stream) -> Task<Result<void>> {
         const Result<records::Copy> copy = co_await describe_copy(target.controller, stream);
         if (!copy) co_return copy.error().is(ErrorCode::kNotFound) ? ok() : copy.error();
@@ -139,7 +97,7 @@ Task<Result<void>> finish_without_source(Context context, Patterns patterns) {
         }
         for (const records::CopySkip& skip : copy->skipped()) context.say(describe_skip(copy->topic(), skip));
         Result<std::string> end = std::string{};
-        if (is_topic) end = co_await end_topic(context, calls, stream, copy->topic(), sizes_by);
+        if (is_topic) end = co_await end_topic(context, calls, stream, copy->topic());
         if (!end) co_return end.error();
         MR_CO_TRY_VOID(co_await finish_copy(target.controller, stream, copy->id()));
         if (!is_topic) end = co_await end_of_stream(target, stream);

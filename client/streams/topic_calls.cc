@@ -54,20 +54,6 @@ Task<Result<records::Topic>> call_for_topic(ControllerClient& controller, std::s
     co_return does_not_exist(Missing::Kind::kStream, request.scope() + "/" + request.topic());
 }
 
-Task<Result<records::Topic>> call_with_cut(ControllerClient& controller, std::string_view method,
-                                           TopicTruncation truncation) {
-    const StreamName& stream = truncation.position.stream;
-    MR_CO_TRY(records::TopicRequest request, topic_request(stream.scope, stream.stream));
-    records::TopicRequest::Cut& cut = *request.mutable_cut();
-    for (const auto& [segment, position] : truncation.position.offsets) {
-        cut.add_segments(segment.value);
-        cut.add_positions(position);
-    }
-    cut.set_is_tail(truncation.is_tail);
-    cut.set_time_ms(truncation.time_ms);
-    co_return co_await call_for_topic(controller, method, std::move(request), controller.for_workflow());
-}
-
 }  // namespace
 
 Task<Result<bool>> create_topic(ClientCore& client, std::string scope, std::string topic, TopicConfig config) {
@@ -132,20 +118,43 @@ Task<Result<PartitionChange>> set_partitions(ClientCore& client, StreamName stre
     co_return PartitionChange{topic.partitions_before(), topic.containers_before(), topic.containers()};
 }
 
-Task<Result<std::vector<std::int64_t>>> excess_of(ControllerClient& controller, TopicTruncation truncation) {
-    std::vector<std::int64_t> excess;
-    MR_CO_TRY(const StreamKind kind, co_await controller.kind(truncation.position.stream));
-    if (kind.topic.empty()) co_return excess;
-    MR_CO_TRY(const records::Topic topic,
-              co_await call_with_cut(controller, proto::kDescribeTopicMethod, std::move(truncation)));
-    if (!topic.takes_cuts()) co_return excess;
-    for (const records::Topic::Partition& one : topic.partitions()) excess.push_back(one.excess());
-    co_return excess;
+Task<Result<void>> change_topic_limits(ControllerClient& controller, StreamName stream, TopicSettingChanges limits) {
+    MR_CO_TRY(records::TopicRequest request, topic_request(stream.scope, stream.stream));
+    for (const auto& [name, value] : limits) {
+        MR_CO_TRY_VOID(add_setting(request, name, value.value_or("-1")));
+        request.mutable_settings()->rbegin()->set_lifts(!value);
+    }
+    MR_CO_TRY_VOID(
+        co_await call_for_topic(controller, proto::kChangeTopicMethod, std::move(request), controller.for_workflow()));
+    co_return ok();
 }
 
-Task<Result<void>> truncate_topic(ControllerClient& controller, TopicTruncation truncation) {
-    MR_CO_TRY_VOID(co_await call_with_cut(controller, proto::kTruncateTopicMethod, std::move(truncation)));
-    co_return ok();
+Task<Result<bool>> truncate_topic(ControllerClient& controller, TopicTruncation truncation) {
+    const StreamName& stream = truncation.position.stream;
+    MR_CO_TRY(const StreamKind kind, co_await controller.kind(stream));
+    if (kind.topic.empty()) co_return false;
+    MR_CO_TRY(records::TopicRequest request, topic_request(stream.scope, stream.stream));
+    records::TopicRequest::Cut& cut = *request.mutable_cut();
+    for (const auto& [segment, position] : truncation.position.offsets) {
+        cut.add_segments(segment.value);
+        cut.add_positions(position);
+    }
+    cut.set_is_tail(truncation.is_tail);
+    cut.set_time_ms(truncation.time_ms);
+    if (truncation.is_tail) {
+        // With offsets, a copy of the request that arrives late deletes no newer record.
+        MR_CO_TRY(const records::Topic topic,
+                  co_await call_for_topic(controller, proto::kDescribeTopicMethod, request, controller.for_workflow()));
+        request.set_id(topic.id());
+        for (int index = 0; index < topic.partitions_size() && topic.partitions(index).has_stable_offset(); ++index) {
+            records::TopicRequest::Start& start = *request.add_starts();
+            start.set_partition(index);
+            start.set_offset(topic.partitions(index).stable_offset());
+        }
+    }
+    MR_CO_TRY_VOID(co_await call_for_topic(controller, proto::kTruncateTopicMethod, std::move(request),
+                                           controller.for_workflow()));
+    co_return true;
 }
 
 Task<Result<std::string>> schema_name_of(ControllerClient& controller, StreamName stream) {

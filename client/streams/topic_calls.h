@@ -16,17 +16,17 @@ Task<Result<void>> change_topic_settings(ClientCore& client, StreamName stream, 
 Task<Result<PartitionChange>> set_partitions(ClientCore& client, StreamName stream, std::int32_t partitions,
                                              bool converts, bool only_plan);
 
+// Like change_topic_settings(), but a limit without a value is lifted, whatever the topic's default is.
+Task<Result<void>> change_topic_limits(ControllerClient& controller, StreamName stream, TopicSettingChanges limits);
+
 // A truncation, and what its position stands for. Cleaned records have no positions, so only the meaning reaches them.
 struct TopicTruncation {
     Position position;
     bool is_tail = false;
     std::int64_t time_ms = 0;
 };
-// By partition, how many offsets Kafka's consumers would lose behind the position. Empty if the stream is no topic, or
-// if its controller would refuse the position.
-Task<Result<std::vector<std::int64_t>>> excess_of(ControllerClient& controller, TopicTruncation truncation);
-// REQUIRES: excess_of() was not empty, and the server has given the position.
-Task<Result<void>> truncate_topic(ControllerClient& controller, TopicTruncation truncation);
+// Returns false, and does nothing, if the stream is no topic. REQUIRES: the server has given the position.
+Task<Result<bool>> truncate_topic(ControllerClient& controller, TopicTruncation truncation);
 
 // The name of the stream's schema subjects, before their suffix: a topic's exact name, or else the stream's.
 Task<Result<std::string>> schema_name_of(ControllerClient& controller, StreamName stream);

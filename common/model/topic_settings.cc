@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "common/base/text.h"
+#include "common/model/topic_limits.h"
 
 namespace millrace {
 namespace {
@@ -57,6 +58,11 @@ constexpr auto kTopicSettings = std::to_array<TopicSetting>({
     {"segment.jitter.ms", SettingType::kLong, "0", 0},
     {"segment.ms", SettingType::kLong, "604800000", 1},
     {"unclean.leader.election.enable", SettingType::kBoolean, "false"},
+});
+constexpr auto kOwnTopicSettings = std::to_array<TopicSetting>({
+    {kWholeSizeSetting, SettingType::kLong, "-1", -1},
+    {kMaxAgeSetting, SettingType::kLong, "-1", -1},
+    {kMaxSizeSetting, SettingType::kLong, "-1", -1},
 });
 static_assert(std::ranges::is_sorted(kTopicSettings, {}, &TopicSetting::name));
 
@@ -120,10 +126,13 @@ std::span<const TopicSetting> topic_settings() { return kTopicSettings; }
 
 const TopicSetting* find_topic_setting(std::string_view name) {
     const auto found = std::ranges::find(kTopicSettings, name, &TopicSetting::name);
-    return found == kTopicSettings.end() ? nullptr : &*found;
+    if (found != kTopicSettings.end()) return &*found;
+    const auto own = std::ranges::find(kOwnTopicSettings, name, &TopicSetting::name);
+    return own == kOwnTopicSettings.end() ? nullptr : &*own;
 }
 
 bool takes_effect(std::string_view name) {
+    if (std::ranges::count(kOwnLimitSettings, name) > 0) return true;
     return has_item(
         "cleanup.policy,compression.type,delete.retention.ms,max.compaction.lag.ms,max.message.bytes,"
         "message.timestamp.after.max.ms,message.timestamp.before.max.ms,message.timestamp.type,"

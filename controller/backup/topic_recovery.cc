@@ -7,6 +7,7 @@
 
 #include "common/runtime/mutant.h"
 #include "controller/store/records.h"
+#include "controller/store/topic_limits.h"
 #include "controller/store/topics.h"
 
 namespace millrace::controller::backup {
@@ -116,6 +117,7 @@ void follow_settings(records::StreamRecord& record, const FoundPartitions& found
     records::TopicRecord& topic = *record.mutable_topic();
     if (newest.version > topic.settings_version()) {
         // With the old ones, retention might delete the records of a topic that only compacts by now.
+        store::convert_limits(record);
         TopicSettings settings = store::settings_of(topic);
         for (const auto& [name, value] : to_topic_settings(store::partition_settings(topic))) settings.erase(name);
         for (const auto& [name, value] : to_topic_settings(newest)) settings[name] = value;

@@ -108,15 +108,20 @@ Task<Result<Cut>> CutFinder::released(const Cut& lower, const Cut& upper, const 
                                                                  target, kHeaderBytes, deadline());
             is_border = header && event_end(*header, target, spans[i].to);
         }
-        Spans one{spans[i]};
         const std::int64_t bytes = target - spans[i].from;
-        if (!is_border) co_await advance(one, {bytes, bytes, bytes, bytes});
-        spans[i].from = is_border ? target : one[0].from;
+        const std::int64_t whole = is_border ? bytes : co_await whole_events(spans[i], bytes);
+        spans[i].from += whole;
         co_return ok();
     };
     const Executor executor = co_await this_executor();
     MR_CO_TRY_VOID(co_await for_each_at_once(executor, spans.size(), move, kReadsAtOnce));
     co_return cut_of(spans, lower);
+}
+
+Task<std::int64_t> CutFinder::whole_events(Span span, std::int64_t bytes) {
+    Spans one{span};
+    co_await advance(one, {bytes, bytes, bytes, bytes});
+    co_return one[0].from - span.from;
 }
 
 Task<Result<CutFinder::Spans>> CutFinder::spans_between(const Cut& lower, const Cut& upper, StreamEpoch last) {

@@ -41,6 +41,8 @@ public:
     // Returns the furthest cut up to `upper` that deletes no more than `lower` and each of `releases` allow.
     Task<Result<stream::Cut>> released(const stream::Cut& lower, const stream::Cut& upper,
                                        const std::vector<stream::Cut>& releases);
+    // Returns the size of the span's first events, as many as fit into `bytes`.
+    Task<std::int64_t> whole_events(stream::Span span, std::int64_t bytes);
 
     // The error that made a result keep more than it should, if any.
     const std::optional<Error>& obstacle() const { return obstacle_; }

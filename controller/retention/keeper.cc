@@ -11,7 +11,7 @@
 #include "common/telemetry/log.h"
 #include "controller/retention/tail.h"
 #include "controller/store/records.h"
-#include "controller/store/topics.h"
+#include "controller/store/topic_limits.h"
 
 namespace millrace::controller::retention {
 
@@ -48,19 +48,10 @@ std::size_t weight_of(const RetentionCutRecord& cut) {
     return static_cast<std::size_t>(cut.cut().segments_size()) + static_cast<std::size_t>(cut.ends_size() + 1) / 2;
 }
 
-// Whether the cut has an end beyond this offset of a partition.
-bool ends_beyond(const RetentionCutRecord& cut, const PartitionCuts& topic,
-                 std::int64_t PartitionCuts::Partition::* offset) {
-    const auto is_within = [offset](std::int64_t end, const auto& partition) { return end <= partition.*offset; };
-    return std::ranges::mismatch(cut.ends(), topic.partitions(), is_within).in1 != cut.ends().end();
-}
-
-std::int64_t age_of(const RetentionPolicy& policy) { return policy.least > 0 ? policy.least : policy.most; }
-
 void thin_out(const AgeClock& clock, const RetentionPolicy& policy, std::vector<RetentionCutRecord>& cuts,
-              const std::vector<records::SubscriberCutRecord>& readers) {
+              const records::RetentionSetRecord& set) {
     std::size_t segments = 0;
-    for (const auto& reader : readers) segments += static_cast<std::size_t>(reader.cut().segments_size());
+    for (const auto& reader : set.readers()) segments += static_cast<std::size_t>(reader.cut().segments_size());
     for (const RetentionCutRecord& cut : cuts) segments += weight_of(cut);
     while (cuts.size() > 2 && (cuts.size() > kCutsMax || segments > kCutSegmentsMax)) {
         const auto missed =
@@ -82,13 +73,26 @@ bool bring_back_from_future(const AgeClock& clock, std::vector<RetentionCutRecor
 }
 
 std::vector<Choice::Release> releases_of(const std::vector<store::Subscription>& subscriptions,
-                                         const std::vector<records::SubscriberCutRecord>& readers) {
+                                         const records::RetentionSetRecord& set) {
+    const auto& readers = set.readers();
     std::vector<Choice::Release> releases;
     for (const store::Subscription& one : subscriptions) {
         const auto told = std::ranges::find_if(readers, [&](const auto& reader) { return one.by->said(reader); });
         releases.push_back({one.by->name, told == readers.end() ? one.from : told->cut()});
     }
     return releases;
+}
+
+// A topic's ages as a policy whose `least` is the lower one. That one spaces the recorded cuts.
+std::optional<RetentionPolicy> ages_of(const TopicLimits& limits) {
+    if (!limits.age_ms && !limits.max_age_ms) return std::nullopt;
+    const std::int64_t lower = std::min(limits.age_ms.value_or(INT64_MAX), limits.max_age_ms.value_or(INT64_MAX));
+    const std::int64_t higher = std::max(limits.age_ms.value_or(0), limits.max_age_ms.value_or(0));
+    return RetentionPolicy{.least = std::max<std::int64_t>(lower, 1), .most = higher > lower ? higher : 0};
+}
+
+bool has_carried_size(const records::TopicRecord& topic) {
+    return store::is_carried_over(topic, kWholeSizeSetting) || store::is_carried_over(topic, kMaxSizeSetting);
 }
 
 // Whether the error means that the stream was changed or deleted meanwhile.
@@ -114,7 +118,12 @@ Task<Result<Keeper::Visit>> Keeper::keep(StreamName name) {
     MR_CO_TRY(const SharedSubscribers subscribers, co_await store_.subscribers());
     const metadata::Version version = stream->version;
     const auto shared = std::make_shared<const store::StoredStream>(std::move(*stream));
-    Result<Visit> kept = co_await keep_listed(name, std::move(*set), shared, subscribers);
+    // After a race with a deletion, the cuts may belong to an earlier stream of this name.
+    if (set->record.stream() != shared->record.nonce()) set->record = store::no_cuts(shared->record);
+    const auto readers = store::present_readers(set->record, subscribers->of(name));
+    set->record.mutable_readers()->Assign(readers.begin(), readers.end());
+    const auto keep_one = shared->record.has_topic() ? &Keeper::keep_topic : &Keeper::keep_stream;
+    Result<Visit> kept = co_await (this->*keep_one)(name, std::move(*set), shared, subscribers);
     if (kept || !kept.error().is(ErrorCode::kNotFound)) co_return kept;
     // Missing segments are not an error if the stream has changed or was deleted meanwhile.
     const Result<store::StoredStream> now = co_await store_.load(name);
@@ -122,63 +131,31 @@ Task<Result<Keeper::Visit>> Keeper::keep(StreamName name) {
     co_return kept;
 }
 
-Task<Result<Keeper::Visit>> Keeper::keep_listed(StreamName name, store::StoredRetention set, store::SharedStream stream,
+// This happens after restoring a backup of a running server. Discard the cuts: a truncation beyond the tail would never
+// succeed, and the subscribers' positions there refer to lost data.
+Task<Result<Keeper::Visit>> Keeper::start_over(StreamName name, store::StoredRetention set) {
+    MR_LOG_WARN("stream has become shorter, so its retention starts over", {"stream", name.to_string()});
+    set.record.clear_readers();
+    MR_CO_TRY_VOID(co_await store_cuts(std::move(name), std::move(set), {}));
+    co_return Visit{};
+}
+
+Task<Result<bool>> Keeper::store_cuts(StreamName name, store::StoredRetention set, Cuts cuts) {
+    records::RetentionSetRecord now = set.record;
+    now.mutable_cuts()->Assign(cuts.begin(), cuts.end());
+    const Result<void> updated = co_await store_.update_retention(std::move(name), std::move(set), std::move(now));
+    if (!updated && !meant_another(updated.error())) co_return updated.error();
+    co_return updated.ok();
+}
+
+Task<Result<Keeper::Visit>> Keeper::keep_stream(StreamName name, store::StoredRetention set, store::SharedStream stream,
                                                 SharedSubscribers subscribers) {
     const RetentionPolicy policy = *store::retention_policy(stream->record.config());
-    const std::optional<RetentionPolicy> size_limit = store::size_limit(stream->record);
-    const std::uint64_t nonce = stream->record.nonce();
-    Cuts cuts;
-    std::vector<records::SubscriberCutRecord> readers;
-    // After a race with a deletion, the cuts may belong to an earlier stream of this name.
-    if (set.record.stream() == nonce) {
-        cuts.assign(set.record.cuts().begin(), set.record.cuts().end());
-        readers = store::present_readers(set.record, subscribers->of(name));
-    }
-    MR_CO_TRY(const stream::Cut head, co_await store::accepted_cut(store_, name, stream, stream->record.head()));
-    const auto start_over = [&]() -> Task<Result<Visit>> {
-        // This happens after restoring a backup of a running server. Discard the cuts: a truncation beyond the tail
-        // would never succeed, and the subscribers' positions there refer to lost data.
-        MR_LOG_WARN("stream has become shorter, so its retention starts over", {"stream", name.to_string()});
-        const Result<void> begun = co_await store_.update_retention(name, set, store::no_cuts(stream->record));
-        if (!begun && !meant_another(begun.error())) co_return begun.error();
-        co_return Visit{};
-    };
     const bool by_time = policy.by == RetentionPolicy::By::kTime;
-    const bool is_topic = stream->record.has_topic();
-    PartitionCuts topic{store_, segments_, runtime_.clock, name, stream};
-    RetentionCutRecord next;  // recorded if a new cut is due
-    if (is_topic) {
-        MR_CO_TRY_VOID(co_await topic.load());
-        MR_CO_TRY_VOID(co_await topic.for_each([&topic](std::size_t index) { return topic.measure(index); }));
-        if (!cuts.empty() && ends_beyond(cuts.back(), topic, &PartitionCuts::Partition::end))
-            co_return co_await start_over();
-    }
-    bool needs_ends = is_topic && by_time;
-    // A cut by position cannot take cleaned records, so an older limit needs offsets too while there may be any.
-    if (needs_ends && !stream->record.topic().ages_by_offset() &&
-        !store::partition_settings(stream->record.topic()).compacts)
-        needs_ends = co_await topic.begins_with_cleaned();
-    if (needs_ends) {
-        for (const PartitionCuts::Partition& partition : topic.partitions()) next.add_ends(partition.end);
-        next.set_limit_ms(age_of(policy));
-        next.set_is_first(cuts.empty() || cuts.back().limit_ms() != next.limit_ms());
-    }
+    Cuts cuts{set.record.cuts().begin(), set.record.cuts().end()};
+    MR_CO_TRY(const stream::Cut head, co_await store::accepted_cut(store_, name, stream, stream->record.head()));
     const auto is_behind = [&head](const stream::Cut& cut) { return !cut.at_or_after(head); };
     MR_CO_TRY(const std::size_t behind, co_await count_cuts(store_, name, stream, cuts, is_behind));
-    // DeleteRecords moves the head in one partition, and the others must still age. So a topic keeps the cuts that its
-    // head has passed only in part. Their sizes are wrong by now, so only their times count.
-    Cuts crossed;
-    if (is_topic && by_time) {
-        crossed.assign(cuts.begin(), cuts.begin() + static_cast<std::ptrdiff_t>(behind));
-        const auto is_passed = [&head](const stream::Cut& cut) { return head.at_or_after(cut); };
-        MR_CO_TRY(const std::size_t passed, co_await count_cuts(store_, name, stream, crossed, is_passed));
-        // Aborted and cleaned records have no positions, so the head may have passed a cut that they still need.
-        const auto is_needed = [&](const RetentionCutRecord& cut) {
-            return ends_beyond(cut, topic, &PartitionCuts::Partition::start);
-        };
-        crossed.erase(crossed.begin(),
-                      std::find_if(crossed.begin(), crossed.begin() + static_cast<std::ptrdiff_t>(passed), is_needed));
-    }
     cuts.erase(cuts.begin(), cuts.begin() + static_cast<std::ptrdiff_t>(behind));
     const bool corrected = bring_back_from_future(age_clock_, cuts);
 
@@ -189,64 +166,38 @@ Task<Result<Keeper::Visit>> Keeper::keep_listed(StreamName name, store::StoredRe
     // A time policy needs the tail only when a new cut is due.
     bool recorded = false;
     records::StreamCutRecord tail_cut;
-    const auto is_worth_a_cut = [&] {
-        return next.is_first() || stream::worth_a_cut(policy, newest_mark, end) ||
-               (size_limit && stream::worth_a_cut(*size_limit, newest_mark, end));
-    };
-    if (policy.by == RetentionPolicy::By::kSize || size_limit || is_worth_a_cut()) {
+    if (!by_time || stream::worth_a_cut(policy, newest_mark, end)) {
         MR_CO_TRY(Tail tail, co_await find_tail(store_, segments_, runtime_.clock, name, stream, newest));
-        if (tail.lies_before_since) co_return co_await start_over();
+        if (tail.lies_before_since) co_return co_await start_over(name, std::move(set));
         // Read the clock after the replies arrive, so that all counted bytes were written before this time.
         end = {.time_ms = age_clock_.now_ms(), .bytes = tail.bytes};
         // An idle stream keeps its newest cut, whose time shows how long it has been idle.
         tail_cut = tail.cut;
-        const bool moved = !newest || !same_place(newest->cut(), tail.cut) || next.is_first() ||
-                           !std::ranges::equal(newest->ends(), next.ends());
-        if (moved && is_worth_a_cut()) {
-            RetentionCutRecord& cut = cuts.emplace_back(next);
+        if ((!newest || !same_place(newest->cut(), tail.cut)) && stream::worth_a_cut(policy, newest_mark, end)) {
+            RetentionCutRecord& cut = cuts.emplace_back();
             age_clock_.stamp(cut);
             cut.set_bytes(end.bytes);
             *cut.mutable_cut() = std::move(tail.cut);
-            thin_out(age_clock_, policy, cuts, readers);
+            thin_out(age_clock_, policy, cuts, set.record);
             recorded = true;
         }
     }
-    if (recorded || corrected || behind > crossed.size()) {
-        Cuts all = crossed;
-        // A new cut may count its bytes from 0 again, and those of a record must not fall.
-        for (RetentionCutRecord& cut : all) cut.set_bytes(0);
-        all.insert(all.end(), cuts.begin(), cuts.end());
-        if (!crossed.empty()) thin_out(age_clock_, policy, all, readers);
-        records::RetentionSetRecord now = store::no_cuts(stream->record);
-        for (const RetentionCutRecord& cut : all) *now.add_cuts() = cut;
-        for (const records::SubscriberCutRecord& reader : readers) *now.add_readers() = reader;
-        const Result<void> updated = co_await store_.update_retention(name, std::move(set), std::move(now));
-        if (!updated) {
-            if (meant_another(updated.error())) co_return Visit{};
-            co_return updated.error();
-        }
+    if (recorded || corrected || behind > 0) {
+        MR_CO_TRY(const bool is_stored, co_await store_cuts(name, set, cuts));
+        if (!is_stored) co_return Visit{};
         if (recorded) metrics_.cuts.add();
     }
     const std::vector<CutMark> marks = marks_of(age_clock_, cuts);
     CutFinder finder{store_, segments_, runtime_.clock, name, stream};
-    const std::vector<CutMark> crossed_marks = marks_of(age_clock_, crossed);
-    Visit visit{.due_ms = kNever, .nonce = nonce};
+    Visit visit{.due_ms = kNever, .nonce = stream->record.nonce()};
     if (by_time) {
-        visit.due_ms = std::min(stream::next_bound_ms(policy, marks, end.time_ms).value_or(kNever),
-                                stream::next_bound_ms(policy, crossed_marks, end.time_ms).value_or(kNever));
+        visit.due_ms = stream::next_bound_ms(policy, marks, end.time_ms).value_or(kNever);
         // The stream may have events after its newest cut.
-        const bool has_grown =
-            (size_limit && end.bytes > marks.back().bytes) || !std::ranges::equal(cuts.back().ends(), next.ends());
-        if ((tail_cut.segments().empty() || has_grown) && !MR_MUTANT("retention.forget_tail"))
+        if (tail_cut.segments().empty() && !MR_MUTANT("retention.forget_tail"))
             visit.due_ms = std::min(visit.due_ms, marks.back().time_ms + stream::spacing_of(policy));
     }
-    Choice whole{store_, finder, old_bytes_, name, stream, policy, head, cuts, marks, end, tail_cut};
-    if (is_topic) {
-        crossed.insert(crossed.end(), cuts.begin(), cuts.end());
-        co_return co_await keep_partitions(whole, topic, std::move(crossed),
-                                           releases_of(subscribers->of(name), readers), subscribers->version, visit);
-    }
-    MR_CO_TRY(Choice::Outcome chosen, co_await whole.run(releases_of(subscribers->of(name), readers)));
+    Choice choice{store_, finder, old_bytes_, name, stream, policy, head, cuts, marks, end, tail_cut};
+    MR_CO_TRY(Choice::Outcome chosen, co_await choice.run(releases_of(subscribers->of(name), set.record)));
     visit.kept_for = std::move(chosen.kept_for);
     visit.obstacle = finder.obstacle();
     if (visit.obstacle) visit.due_ms = std::min(visit.due_ms, end.time_ms + kRetryObstacleMs);
@@ -261,32 +212,110 @@ Task<Result<Keeper::Visit>> Keeper::keep_listed(StreamName name, store::StoredRe
     co_return visit;
 }
 
-Task<Result<Keeper::Visit>> Keeper::keep_partitions(const Choice& whole, PartitionCuts& partitions, Cuts cuts,
-                                                    std::vector<Choice::Release> releases,
-                                                    metadata::Version subscribers, Visit visit) {
-    StreamRecord now = whole.stream->record;
+Task<Result<Keeper::Visit>> Keeper::keep_topic(StreamName name, store::StoredRetention set, store::SharedStream stream,
+                                               SharedSubscribers subscribers) {
+    TopicVisit topic{store_, segments_, *facts_, runtime_.clock, age_clock_, name, stream};
+    MR_CO_TRY_VOID(co_await topic.measure());
+    TopicLimits limits = limits_in(store::present_settings(topic.record()));
+    const std::optional<RetentionPolicy> ages = ages_of(limits);
+    const std::vector<std::int64_t> ends = topic.ends();
+    Cuts cuts{set.record.cuts().begin(), set.record.cuts().end()};
+    if (!cuts.empty() &&
+        std::ranges::mismatch(cuts.back().ends(), ends, std::less_equal{}).in1 != cuts.back().ends().end())
+        co_return co_await start_over(name, std::move(set));
+    // Only an age needs recorded cuts.
+    bool has_changed = !ages && !std::exchange(cuts, {}).empty();
+    if (ages) {
+        MR_CO_TRY(has_changed, co_await record_ends(name, stream, topic, *ages, cuts));
+        thin_out(age_clock_, *ages, cuts, set.record);
+    }
+    if (has_changed) {
+        MR_CO_TRY(const bool is_stored, co_await store_cuts(name, set, cuts));
+        if (!is_stored) co_return Visit{};
+    }
+
+    StreamRecord now = stream->record;
     // A running scale may have segments that the record does not list yet.
     if (now.state() != StreamRecord::ACTIVE || now.intent_case() != StreamRecord::INTENT_NOT_SET)
-        co_return Visit{.nonce = visit.nonce};
-    const std::int64_t now_ms = whole.end.time_ms;
-    std::vector<CutMark> marks = marks_of(age_clock_, cuts);
-    TopicChoice choice{whole,
-                       segments_,
-                       runtime_.clock,
-                       partitions,
-                       {std::move(cuts), std::move(marks), age_clock_.wall_ms_at_age(age_of(whole.policy))}};
-    MR_CO_TRY(TopicChoice::Outcome chosen, co_await choice.run(std::move(releases)));
-    visit.kept_for = std::move(chosen.kept_for);
-    visit.obstacle = chosen.obstacle ? chosen.obstacle : whole.finder.obstacle();
-    if (chosen.ages_unseen) visit.due_ms = std::min(visit.due_ms, now_ms + stream::spacing_of(whole.policy));
-    MR_CO_TRY_VOID(co_await partitions.plan(now));
-    // No load report shows the end of a transaction.
-    const auto is_open = [](const PartitionCuts::Partition& one) { return one.stable < one.end; };
-    if (now.has_truncate() || visit.obstacle || std::ranges::any_of(partitions.partitions(), is_open))
-        visit.due_ms = kNow;
+        co_return Visit{.nonce = now.nonce()};
+    Visit visit{.due_ms = kNever, .nonce = now.nonce(), .awaits_upgrade = has_carried_size(topic.record().topic())};
+    if (visit.awaits_upgrade) {
+        if (store_.allows(feature::kTopicLimits)) co_return co_await raise_sizes(name, *stream, topic);
+        // These count otherwise than in version 0.6, and the old form has no room to note that they were raised.
+        limits.topic_bytes = limits.max_bytes = std::nullopt;
+    }
+    // A cut that comes of age during the plan must still be due.
+    const std::int64_t now_ms = age_clock_.now_ms();
+    MR_CO_TRY(TopicVisit::Outcome planned,
+              co_await topic.plan(limits, cuts, releases_of(subscribers->of(name), set.record), now));
+    visit.kept_for = std::move(planned.kept_for);
+    visit.obstacle = std::move(planned.obstacle);
+    if (ages) {
+        const std::vector<CutMark> marks = marks_of(age_clock_, cuts);
+        visit.due_ms = stream::next_bound_ms(*ages, marks, now_ms).value_or(kNever);
+        if (!std::ranges::equal(cuts.back().ends(), ends))
+            visit.due_ms = std::min(visit.due_ms, marks.back().time_ms + stream::spacing_of(*ages));
+        if (planned.ages_unseen) visit.due_ms = std::min(visit.due_ms, now_ms + stream::spacing_of(*ages));
+    }
+    if (now.has_truncate() || visit.obstacle || visit.awaits_upgrade || planned.may_change_unseen) visit.due_ms = kNow;
     if (now.has_truncate())
-        MR_CO_TRY_VOID(co_await store_truncation(whole.name, *whole.stream, std::move(now), subscribers));
+        MR_CO_TRY_VOID(co_await store_truncation(name, *stream, std::move(now), subscribers->version));
     co_return visit;
+}
+
+Task<Result<bool>> Keeper::record_ends(const StreamName& name, store::SharedStream stream, const TopicVisit& topic,
+                                       RetentionPolicy ages, Cuts& cuts) {
+    // The newest cut that all partitions have passed stays, for the empty segments before it.
+    const auto is_passed = [&topic](const RetentionCutRecord& cut) {
+        std::size_t index = 0;
+        return !cut.ends().empty() &&
+               std::ranges::all_of(cut.ends(), [&](std::int64_t end) { return end <= topic.start(index++); });
+    };
+    const auto passed = std::find_if(cuts.rbegin(), cuts.rend(), is_passed);
+    const std::ptrdiff_t obsolete = passed == cuts.rend() ? 0 : cuts.rend() - passed - 1;
+    cuts.erase(cuts.begin(), cuts.begin() + obsolete);
+    const bool has_changed = bring_back_from_future(age_clock_, cuts) || obsolete > 0;
+
+    const std::vector<std::int64_t> ends = topic.ends();
+    const bool is_first = cuts.empty() || cuts.back().limit_ms() != ages.least;
+    if (!is_first && (std::ranges::equal(cuts.back().ends(), ends) ||
+                      !stream::worth_a_cut(ages, mark_of(age_clock_, cuts.back()), {.time_ms = age_clock_.now_ms()})))
+        co_return has_changed;
+    // Nodes of version 0.6 need the positions, and that the bytes of a set do not fall.
+    MR_CO_TRY(Tail tail, co_await find_tail(store_, segments_, runtime_.clock, name, stream, std::nullopt));
+    const std::int64_t bytes = cuts.empty() ? 0 : cuts.back().bytes();
+    RetentionCutRecord& cut = cuts.emplace_back();
+    age_clock_.stamp(cut);
+    cut.set_bytes(bytes);
+    *cut.mutable_cut() = std::move(tail.cut);
+    cut.mutable_ends()->Assign(ends.begin(), ends.end());
+    cut.set_limit_ms(ages.least);
+    cut.set_is_first(is_first);
+    metrics_.cuts.add();
+    co_return true;
+}
+
+Task<Result<Keeper::Visit>> Keeper::raise_sizes(StreamName name, store::StoredStream stream, const TopicVisit& topic) {
+    StreamRecord now = topic.record();
+    TopicSettings settings = store::present_settings(now);
+    std::string raised;
+    for (const char* const limit : {kWholeSizeSetting, kMaxSizeSetting}) {
+        if (store::is_carried_over(now.topic(), limit) && number_of(settings, limit) < topic.bytes()) {
+            settings[limit] = std::to_string(topic.bytes());
+            raised += (raised.empty() ? "" : " ") + std::string{limit};
+        }
+        store::set_carried_over(*now.mutable_topic(), limit, false);
+    }
+    store::change_settings(now, settings);
+    MR_CO_TRY_VOID(store::finish_limits(now, true));
+    const Result<void> updated =
+        co_await store_.update(name, std::move(stream), std::move(now), store::StreamStore::Intent::kNeedless);
+    if (!updated && !meant_another(updated.error())) co_return updated.error();
+    if (updated && !raised.empty()) {
+        MR_LOG_INFO("a size that the topic has taken over is raised to what it stores", {"stream", name.to_string()},
+                    {"settings", raised}, {"bytes", topic.bytes()});
+    }
+    co_return Visit{};
 }
 
 Task<Result<void>> Keeper::begin_truncation(StreamName name, store::SharedStream seen, records::StreamCutRecord cut,
@@ -301,7 +330,7 @@ Task<Result<void>> Keeper::begin_truncation(StreamName name, store::SharedStream
     // Leave a changed or busy stream to the next period. In particular, once a policy update has been acknowledged, the
     // old policy must not start a truncation.
     const auto bounds_of = [](const StreamRecord& one) {
-        return std::tuple{one.nonce(), store::retention_policy(one.config()), store::size_limit(one)};
+        return std::tuple{one.nonce(), store::retention_policy(one.config()), one.has_topic()};
     };
     if (!store::has_retention(record) || bounds_of(record) != bounds_of(seen->record)) co_return ok();
     if (record.state() != StreamRecord::ACTIVE || record.intent_case() != StreamRecord::INTENT_NOT_SET) co_return ok();

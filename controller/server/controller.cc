@@ -16,6 +16,7 @@
 #include "controller/schemas/registry.h"
 #include "controller/segments/wire_segments.h"
 #include "controller/server/cluster_share.h"
+#include "controller/server/node_facts.h"
 #include "controller/server/overview.h"
 #include "controller/service/handlers.h"
 #include "controller/service/table_service.h"
@@ -72,6 +73,7 @@ public:
           share_{share_of(runtime, rpc, metadata, options_)},
           retention_feed_{feed_of(runtime.clock, rpc, change_log_, options_, ClusterChanges::Lag::kNone)},
           transactions_feed_{feed_of(runtime.clock, rpc, change_log_, options_, ClusterChanges::Lag::kAllowed)},
+          facts_{runtime, rpc, *retention_segments_, options_},
           retention_{runtime, store_, *retention_segments_, engine_, *share_, *retention_feed_, options_.containers},
           scaler_{runtime, store_, engine_, options_.scaling, options_.containers},
           watermarks_{runtime, store_,
@@ -88,6 +90,7 @@ public:
         engine_.shedding().set_truncate_marks(std::bind_front(time::truncate_marks, std::ref(store_),
                                                               std::ref(*stores_.segments), std::ref(runtime_.clock)));
         tables_.scope_deletion().set_remove_bookmarks(std::bind_front(&bookmarks::Bookmarks::remove_all, &bookmarks_));
+        retention_.ask_through(facts_);
         Result<void> opened = co_await store_.open();
         if (opened) opened = co_await hold_.read();
         if (opened && !options_.cluster) opened = co_await resume();
@@ -107,6 +110,7 @@ public:
             return answer_safe_time(runtime_, rpc, other_controllers(), retention_.age_clock(), std::move(call.body));
         });
         add("/millrace.Cluster/resumeRetention", [this](rpc::Request) { return resume_retention(); });
+        add(kDescribePartitionsMethod, [this](rpc::Request call) { return facts_.answer(std::move(call.body)); });
         add(proto::kTicketMethod, [this](rpc::Request) { return new_ticket(); });
         add(kChangesMethod, [this](rpc::Request call) { return answer_changes(change_log_, std::move(call.body)); });
         add(cluster::kChangeMethod, [this](rpc::Request call) { return change(std::move(call.body)); });
@@ -143,7 +147,9 @@ public:
     }
 
     Endpoint local() const override { return server_->local(); }
-    std::string retention_trouble() const override { return hold_.is_held() ? retention::Hold::kReason : ""; }
+    std::string retention_trouble() const override {
+        return hold_.is_held() ? retention::Hold::kReason : retention_.trouble();
+    }
     void report_load(const cluster::LoadReport& report) override {
         scaler_.report(report);
         retention_.report(report);
@@ -306,6 +312,7 @@ private:
     // Retention reads old events. On a shared connection, slow long-term storage would hold up commits and scales.
     const std::unique_ptr<segments::Segments> retention_segments_ =
         reach_stores(runtime_, options_, metadata_.session()).segments;
+    NodeFacts facts_;
     retention::Retention retention_;
     retention::Hold hold_{change_log_, runtime_.clock};
     scaling::Scaler scaler_;

@@ -28,6 +28,8 @@ Result<stream::Cut> newest_cut(const StreamRecord& record) {
     return stream::Cut::before(newest);
 }
 
+}  // namespace
+
 records::StreamCutRecord cut_of_request(const records::TopicRequest::Cut& given) {
     std::map<std::int64_t, std::int64_t> positions;
     for (int i = 0; i < given.segments_size() && given.segments_size() == given.positions_size(); ++i)
@@ -39,8 +41,6 @@ records::StreamCutRecord cut_of_request(const records::TopicRequest::Cut& given)
     }
     return cut;
 }
-
-}  // namespace
 
 // ---- Truncate ----
 
@@ -60,31 +60,6 @@ Task<Result<bool>> Service::has_bytes_before(StreamName name, stream::Cut cut, D
             co_return ok();
         }));
     co_return !*lacking;
-}
-
-Task<Result<records::Topic>> Service::describe_cut(StreamName name, store::StoredStream stream,
-                                                   records::TopicRequest::Cut given) {
-    records::Topic reply = to_topic(stream.record);
-    // truncateStream explains why it refuses a sealed topic or an invalid cut.
-    if (reply.sealed()) co_return reply;
-    MR_CO_TRY_VOID(store::check_truncatable(stream.record));
-    if (busy(stream.record)) {
-        MR_CO_TRY_VOID(co_await engine_.settled(name, workflow_deadline()));
-        MR_CO_TRY(stream, co_await store_.load(name));
-        if (!stream.record.has_topic()) co_return reply;
-        reply = to_topic(stream.record);
-    }
-    const auto shared = std::make_shared<const store::StoredStream>(std::move(stream));
-    retention::PartitionCuts topic{store_, segments_, runtime_.clock, name, shared};
-    MR_CO_TRY_VOID(co_await topic.load());
-    const Result<stream::Cut> cut = co_await store::find_cut(store_, name, shared, cut_of_request(given));
-    if (!cut && !cut.error().is(ErrorCode::kInvalidArgument)) co_return cut.error();
-    if (!cut || !cut->at_or_after(topic.head())) co_return reply;
-    MR_CO_TRY(const auto found, co_await retention::UserCut::find(topic, *cut, std::move(given)));
-    MR_CO_TRY(const std::vector<std::int64_t> excess, co_await found.excess(topic, *cut));
-    for (int index = 0; const std::int64_t offsets : excess) reply.mutable_partitions(index++)->set_excess(offsets);
-    reply.set_takes_cuts(true);
-    co_return reply;
 }
 
 Task<Result<pb::UpdateStreamStatus>> Service::truncate_stream(pb::StreamCut request) {
@@ -115,7 +90,6 @@ Task<Result<pb::UpdateStreamStatus>> Service::truncate_at(StreamName name, proto
     const records::StreamCutRecord wanted = cut_of_request(given);
 
     const Deadline deadline = workflow_deadline();
-    Result<void> complete;
     const Decide decide = [&](const Result<store::StoredStream>& stream) -> Task<Result<Decision>> {
         if (!stream) co_return answer(pb::UpdateStreamStatus::STREAM_NOT_FOUND);
         const StreamRecord& record = stream->record;
@@ -123,7 +97,8 @@ Task<Result<pb::UpdateStreamStatus>> Service::truncate_at(StreamName name, proto
         MR_CO_TRY_VOID(store::check_truncatable(record));
         const bool same = same_cut(record.head(), wanted);
         // Refuse only if a client requested the running truncation. Wait for an automatic one, as for any other change.
-        if (record.has_truncate() && !record.truncate().by_policy() && !same) {
+        // A topic's head may differ from the cut that was asked for, so its running truncation may be this one.
+        if (record.has_truncate() && !record.truncate().by_policy() && !same && !record.has_topic()) {
             co_return refused("another truncation is running");
         }
         if (busy(record)) co_return Decision::wait();
@@ -145,29 +120,17 @@ Task<Result<pb::UpdateStreamStatus>> Service::truncate_at(StreamName name, proto
         if (!has_bytes) co_return refused("a segment ends before the cut");
 
         StreamRecord now = record;
-        retention::UserCut in_topic;
-        // No record is that old, although the position of such a time lies behind the cleaned ones.
-        const bool precedes_all = given.time_ms() > 0 && given.time_ms() <= record.created_ms();
         if (record.has_topic()) {
             retention::PartitionCuts topic{store_, segments_, runtime_.clock, name, shared};
             MR_CO_TRY_VOID(co_await topic.load());
-            MR_CO_TRY(in_topic, co_await retention::UserCut::find(topic, *cut, given));
-            // Only the command line asks first. Damage may prevent the count, but must not prevent the truncation.
-            const auto excess = co_await in_topic.excess(topic, *cut);
-            if (excess && std::ranges::max(*excess) > 0)
-                MR_LOG_WARN("a truncation takes more from Kafka's consumers than from stream readers",
-                            {"stream", name.to_string()}, {"most_offsets_of_a_partition", std::ranges::max(*excess)});
-            MR_CO_TRY_VOID(co_await in_topic.plan(topic, *cut, now));
+            MR_CO_TRY_VOID(co_await retention::plan_user_cut(topic, *cut, given.time_ms(), now));
         } else {
             store::begin_truncation(now, wanted);
         }
-        complete = precedes_all ? ok() : in_topic.check_complete();
-        co_return Decision::run(std::move(now));
+        co_return now.has_truncate() ? Decision::run(std::move(now)) : answer(pb::UpdateStreamStatus::SUCCESS);
     };
     MR_CO_TRY(const bool changed, co_await change_stream(name, {ticket}, deadline, decide));
-    if (!changed) co_return reply;
-    MR_LOG_INFO("stream truncated", {"stream", name.to_string()});
-    MR_CO_TRY_VOID(complete);
+    if (changed) MR_LOG_INFO("stream truncated", {"stream", name.to_string()});
     co_return reply;
 }
 

@@ -8,6 +8,7 @@
 
 #include "common/base/binary.h"
 #include "common/model/copy.h"
+#include "common/runtime/at_once.h"
 #include "common/runtime/mutant.h"
 #include "common/telemetry/log.h"
 #include "controller/retention/partition_cuts.h"
@@ -197,7 +198,7 @@ Task<Result<StreamRecord>> Service::plan_truncation(StreamName name, store::Stor
     const auto shared = std::make_shared<const store::StoredStream>(stream);
     retention::PartitionCuts cuts{store_, segments_, runtime_.clock, name, shared};
     MR_CO_TRY_VOID(co_await cuts.load());
-    std::vector<std::int64_t> starts(cuts.partitions().size(), -1);
+    std::vector<std::int64_t> starts(cuts.count(), retention::kKeepAll);
     for (const records::TopicRequest::Start& one : request.starts()) {
         if (one.partition() < 0 || one.partition() >= topic.partitions_size() ||
             one.offset() < topic.partitions(one.partition()).first_offset())
@@ -206,11 +207,14 @@ Task<Result<StreamRecord>> Service::plan_truncation(StreamName name, store::Stor
         start = std::max(start, one.offset());
     }
     const auto take = [&](std::size_t at) -> Task<Result<void>> {
-        if (starts[at] < 0) co_return ok();
-        MR_CO_TRY_VOID(co_await cuts.measure(at));
-        if (starts[at] > cuts.partitions()[at].end)
-            co_return no_such_position(topic, starts[at], static_cast<std::int32_t>(at));
-        co_return co_await cuts.take_from_all(at, {starts[at]});
+        // A client of version 0.6 does not measure the tail.
+        if (request.cut().is_tail() && request.starts().empty()) {
+            MR_CO_TRY(starts[at], co_await cuts.ask(at, retention::Query::Kind::kStable));
+        }
+        if (starts[at] == retention::kKeepAll) co_return ok();
+        MR_CO_TRY(const std::int64_t end, co_await cuts.ask(at, retention::Query::Kind::kEnd));
+        if (starts[at] > end) co_return no_such_position(topic, starts[at], static_cast<std::int32_t>(at));
+        co_return co_await cuts.take(at, starts[at]);
     };
     MR_CO_TRY_VOID(co_await cuts.for_each(take));
     const store::PartitionIndex index{topic};
@@ -233,16 +237,33 @@ Task<Result<StreamRecord>> Service::plan_truncation(StreamName name, store::Stor
     co_return now;
 }
 
+Task<Result<records::Topic>> Service::describe_tail(StreamName name, store::StoredStream stream) {
+    records::Topic reply = to_topic(stream.record);
+    reply.set_takes_cuts(true);
+    const std::vector<SegmentId> ids = store::segment_for_each_partition(stream.record);
+    const Deadline deadline = workflow_deadline();
+    const auto measure = [&](std::size_t index) -> Task<Result<void>> {
+        MR_CO_TRY(const std::int64_t stable,
+                  co_await segments_.query_partition(segment_name(name, ids[index]), {retention::Query::Kind::kStable},
+                                                     deadline));
+        reply.mutable_partitions(static_cast<int>(index))->set_stable_offset(stable);
+        co_return ok();
+    };
+    MR_CO_TRY_VOID(co_await for_each_at_once(runtime_.executor, ids.size(), measure));
+    co_return reply;
+}
+
 Task<Result<records::Topic>> Service::truncate_topic(records::TopicRequest request) {
     MR_CO_TRY(const StreamName name, stream_in(request));
     const Deadline deadline = workflow_deadline();
     records::Topic reply;
+    bool stops_early = false;
     const Decide decide = [&](const Result<store::StoredStream>& stream) -> Task<Result<Decision>> {
         MR_CO_TRY_VOID(check_is_topic(name, stream, request));
         if (stream->record.state() == StreamRecord::SEALED) co_return topic_is_sealed(stream->record);
         MR_CO_TRY_VOID(store::check_truncatable(stream->record));
         if (busy(stream->record)) co_return Decision::wait();
-        if (request.has_cut()) {
+        if (request.has_cut() && !request.cut().is_tail()) {
             MR_CO_TRY(const pb::UpdateStreamStatus done,
                       co_await truncate_at(name, proto::ticket_of(request), request.cut()));
             reply = to_topic(stream->record);
@@ -254,11 +275,22 @@ Task<Result<records::Topic>> Service::truncate_topic(records::TopicRequest reque
         }
         MR_CO_TRY(StreamRecord now, co_await plan_truncation(name, *stream, request, deadline));
         reply = to_topic(now);
+        if (request.cut().is_tail()) {
+            const auto shared = std::make_shared<const store::StoredStream>(*stream);
+            MR_CO_TRY(const stream::Cut tail,
+                      co_await store::find_cut(store_, name, shared, cut_of_request(request.cut())));
+            MR_CO_TRY(const stream::Cut head, co_await store::accepted_cut(store_, name, shared, now.head()));
+            stops_early = !head.at_or_after(tail);
+        }
         co_return now.has_truncate() ? Decision::run(std::move(now)) : Decision::done();
     };
     MR_CO_TRY(const bool changed, co_await change_stream(name, once_for_topic(request, reply), deadline, decide));
     if (changed) MR_LOG_INFO("stream truncated", {"stream", name.to_string()});
-    co_return reply;
+    if (!stops_early) co_return reply;
+    co_return Error{ErrorCode::kFailedPrecondition,
+                    "an open transaction of topic '" + request.topic() +
+                        "' keeps the records behind its first one; all others are deleted. Repeat this once it has "
+                        "ended, or use Kafka's DeleteRecords"};
 }
 
 }  // namespace millrace::controller::service

@@ -8,6 +8,7 @@
 #include "controller/service/topic_requests.h"
 #include "controller/store/histories.h"
 #include "controller/store/records.h"
+#include "controller/store/topic_limits.h"
 #include "controller/store/topics.h"
 #include "controller/stream/companions.h"
 #include "proto/controller/copy_calls.h"
@@ -125,11 +126,12 @@ Task<Result<pb::UpdateStreamStatus>> Service::update_stream(pb::StreamConfig req
         if (busy(record)) co_return Decision::wait();
         if (same) co_return Decision::unchanged();
         StreamRecord now = record;
-        if (record.has_topic()) MR_CO_TRY_VOID(store::change_config(now, config));
-        *now.mutable_config() = config;
-        if (record.has_topic() && store::retention_policy(config) != store::retention_policy(record.config())) {
-            store::renew_limit(*now.mutable_topic(), "retention.ms");
-            now.mutable_topic()->set_is_policy_new(true);
+        if (record.has_topic()) {
+            store::convert_limits(now);
+            MR_CO_TRY_VOID(store::change_config(now, config, store::retention_policy(record.config())));
+            MR_CO_TRY_VOID(store::finish_limits(now, may_convert_limits(record)));
+        } else {
+            *now.mutable_config() = config;
         }
         const bool has_new_policy = !store::same_scaling(record.config(), config);
         // No store must learn of this change. An intent would also let a node of version 0.6 undo a manual scale.

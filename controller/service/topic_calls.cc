@@ -16,6 +16,7 @@
 #include "controller/store/partitions.h"
 #include "controller/store/paths.h"
 #include "controller/store/records.h"
+#include "controller/store/topic_limits.h"
 #include "controller/store/topics.h"
 #include "proto/records/topic_calls.pb.h"
 
@@ -65,6 +66,40 @@ Result<TopicSettings> replace_defaults(records::TopicRecord& topic, const TopicR
     return defaults;
 }
 
+bool is_from_mirror(const StreamRecord& record, const TopicRequest& request) {
+    return record.has_copy() && request.size_rule() != records::SIZE_UNSET;
+}
+
+// Applies the rules by which a request's settings affect the limits beyond their own values.
+void adjust_limits(StreamRecord& record, const TopicRequest& request, TopicSettings& settings) {
+    records::TopicRecord& topic = *record.mutable_topic();
+    const TopicSettings before = store::settings_of(topic);
+    const auto named = [&request](std::string_view limit) {
+        return std::ranges::count(request.settings(), limit, &TopicRequest::Change::name) > 0;
+    };
+    if (is_from_mirror(record, request)) return;
+    for (const char* const limit : kOwnLimitSettings) {
+        // Kafka's tools replace all settings without knowing these.
+        if (request.replace_settings() && !named(limit) && before.contains(limit)) settings[limit] = before.at(limit);
+    }
+    // A replacement must repeat every setting that stays, so only its changes count.
+    const auto is_set = [&](const char* limit) {
+        return named(limit) && (!request.replace_settings() || number_of(before, limit) != number_of(settings, limit));
+    };
+    // Kafka's tools have no other way to end a size for the whole topic.
+    if (is_set(kPartitionSizeSetting) && settings.contains(kPartitionSizeSetting) &&
+        !limits_in(settings).partition_bytes && !named(kWholeSizeSetting))
+        store::lift_limit(settings, topic, kWholeSizeSetting);
+    for (const char* const limit : kLimitSettings) {
+        if (is_set(limit)) store::set_carried_over(topic, limit, false);
+    }
+    for (const TopicRequest::Change& change : request.settings()) {
+        const auto* const limit = std::ranges::find(kLimitSettings, std::string_view{change.name()});
+        if (change.lifts() && limit != kLimitSettings.end()) store::lift_limit(settings, topic, *limit);
+    }
+}
+
+// REQUIRES: the limits have the present form.
 Result<void> apply_changes(StreamRecord& record, const TopicRequest& request) {
     TopicSettings settings = request.replace_settings() ? TopicSettings{} : store::settings_of(record.topic());
     records::TopicRecord& topic = *record.mutable_topic();
@@ -92,27 +127,13 @@ Result<void> apply_changes(StreamRecord& record, const TopicRequest& request) {
     MR_TRY_VOID(check_together(settings));
     if (record.has_current() && to_partition_settings(settings, 0).compacts)
         MR_TRY_VOID(store::check_compactable(record));
+    adjust_limits(record, request, settings);
+    // A source of version 0.6 counts such a size otherwise, so its copy must not lose what it has at the finish.
+    const bool has_share = is_from_mirror(record, request) && request.size_rule() != records::SIZE_OF_PARTITION;
+    if (has_share) share_to_topic_size(settings, request.partitions());
     store::change_settings(record, settings);
+    if (has_share && limits_in(settings).topic_bytes) store::set_carried_over(topic, kWholeSizeSetting, true);
     return ok();
-}
-
-// A topic may have stored limits that count by stream positions. Those that the request sets count by offsets.
-void renew_limits(const StreamRecord& was, StreamRecord& now, const TopicRequest& request) {
-    const TopicSettings before = store::settings_of(was.topic());
-    const TopicSettings after = store::settings_of(now.topic());
-    for (const std::string_view limit : {"retention.ms", "retention.bytes"}) {
-        // A replacement must repeat every setting that stays, and can bring a default back without naming it.
-        const bool is_named = !request.replace_settings() &&
-                              std::ranges::count(request.settings(), limit, &TopicRequest::Change::name) > 0;
-        if (is_named || number_of(before, limit) != number_of(after, limit))
-            store::renew_limit(*now.mutable_topic(), limit);
-    }
-    if (now.has_copy()) store::set_size_rule(*now.mutable_topic(), request.size_rule());
-    // A lone "at most" that equals the sum of retention.bytes would hide that setting from retention.
-    const auto policy = store::retention_policy(now.config());
-    if (now.topic().sizes_by_offset() && policy && policy->by == stream::RetentionPolicy::By::kSize &&
-        policy->least <= 0)
-        now.mutable_config()->set_retention_param(policy->most);
 }
 
 // Gives a new stream's record its configuration and its settings.
@@ -131,15 +152,7 @@ Result<void> configure_topic(StreamRecord& record, const TopicRequest& request) 
     MR_TRY(const TopicSettings defaults, replace_defaults(*record.mutable_topic(), request));
     store::change_settings(record, defaults);
     MR_TRY_VOID(apply_changes(record, request));
-    if (!store::retention_policy(config)) {
-        config.set_retention_type(record.config().retention_type());
-        config.set_retention_param(record.config().retention_param());
-        config.set_retention_max(0);
-    } else if (store::retention_policy(config)->by == stream::RetentionPolicy::By::kSize) {
-        // This size is for the whole topic, even if it equals the sum of retention.bytes.
-        record.mutable_topic()->clear_sizes_by_offset();
-    }
-    return store::change_config(record, std::move(config));
+    return store::change_config(record, std::move(config), std::nullopt);
 }
 
 }  // namespace
@@ -200,7 +213,7 @@ records::Topic to_topic(const StreamRecord& record) {
     topic.set_name(record.topic().name());
     topic.set_id(record.topic().id());
     topic.set_kafka_hash(record.topic().kafka_hash());
-    topic.set_size_rule(store::size_rule(record.topic()));
+    topic.set_size_rule(records::SIZE_OF_PARTITION);
     topic.set_sealed(record.state() == StreamRecord::SEALED);
     for (const records::PartitionRecord& stored : record.topic().partitions()) {
         records::Topic::Partition& partition = *topic.add_partitions();
@@ -212,13 +225,12 @@ records::Topic to_topic(const StreamRecord& record) {
         partition.set_start_offset(-1);
         partition.set_end_offset(-1);
     }
-    for (const records::TopicSettingRecord& stored : record.topic().settings()) {
+    for (const auto& [name, value] : store::present_settings(record)) {
         records::Topic::Setting& setting = *topic.add_settings();
-        setting.set_name(stored.name());
-        setting.set_value(stored.value());
+        setting.set_name(name);
+        setting.set_value(value);
         for (const records::TopicDefaultRecord& one : record.topic().defaults()) {
-            if (one.name() == stored.name() && one.value() == stored.value() && !one.overridden())
-                topic.add_inherited(one.name());
+            if (one.name() == name && one.value() == value && !one.overridden()) topic.add_inherited(one.name());
         }
     }
     topic.set_replicas(record.topic().replicas());
@@ -244,10 +256,9 @@ Task<Result<records::Topic>> Service::create_topic(TopicRequest request) {
     topic.set_kafka_hash(request.kafka_hash());
     topic.set_enforces_hash(request.kafka_hash() && store_.allows(feature::kEnforcedHash));
     if (!request.copy_of().empty()) MR_CO_TRY_VOID(store::mark_as_copy(record, request.copy_of()));
-    for (const std::string_view limit : {"retention.ms", "retention.bytes"}) store::renew_limit(topic, limit);
-    topic.set_is_policy_new(true);
-    store::set_size_rule(topic, request.size_rule());
+    topic.mutable_limits();
     MR_CO_TRY_VOID(configure_topic(record, request));
+    MR_CO_TRY_VOID(store::finish_limits(record, may_convert_limits({})));
     if (!request.validate_only()) topic.set_id(std::max<std::uint64_t>(record.nonce(), 1));
 
     records::Topic reply;
@@ -300,7 +311,8 @@ Task<Result<records::Topic>> Service::describe_topic(TopicRequest request) {
     MR_CO_TRY(const StreamName name, stream_in(request));
     MR_CO_TRY(const store::StoredStream stream, co_await load_topic(name, request));
     records::Topic topic = to_topic(stream.record);
-    if (request.has_cut()) co_return co_await describe_cut(name, stream, request.cut());
+    topic.set_takes_cuts(request.has_cut());
+    if (request.cut().is_tail()) co_return co_await describe_tail(name, stream);
     if (!request.with_offsets()) co_return topic;
 
     const Deadline deadline = Deadline::after(runtime_.clock, kOffsetsTime);
@@ -371,12 +383,21 @@ Task<Result<records::Topic>> Service::change_topic(TopicRequest request) {
         MR_CO_TRY_VOID(check_is_topic(name, stream, request));
         if (stream->record.state() == StreamRecord::SEALED) co_return topic_is_sealed(stream->record);
         StreamRecord now = stream->record;
+        store::convert_limits(now);
         MR_CO_TRY_VOID(apply_changes(now, request));
-        renew_limits(stream->record, now, request);
+        if (now.has_copy() && !now.copy().finishing() && !is_from_mirror(now, request) &&
+            limits_in(store::present_settings(now)) != limits_in(store::present_settings(stream->record))) {
+            co_return Error{ErrorCode::kFailedPrecondition,
+                            "topic '" + request.topic() +
+                                "' is a mirror's copy, and has the limits of its source. Change them there, or finish "
+                                "the copy first"};
+        }
+        MR_CO_TRY_VOID(store::finish_limits(now, may_convert_limits(stream->record)));
         reply = to_topic(now);
         if (request.validate_only()) co_return Decision::done();
         if (busy(stream->record)) co_return Decision::wait();
-        if (!store::changes_topic(stream->record, now)) co_return Decision::unchanged();
+        if (now.topic().SerializeAsString() == stream->record.topic().SerializeAsString())
+            co_return Decision::unchanged();
         now.set_state(StreamRecord::UPDATING);
         now.mutable_update()->set_new_settings(store::stores_must_learn(stream->record, now));
         co_return Decision::run(std::move(now));

@@ -2,7 +2,9 @@
 #include "controller/service/topic_copies.h"
 
 #include "common/runtime/at_once.h"
+#include "controller/retention/topic_rules.h"
 #include "controller/store/copied_ages.h"
+#include "controller/store/topic_limits.h"
 #include "controller/store/topics.h"
 
 namespace millrace::controller::service {
@@ -33,6 +35,27 @@ void add_skip(const records::CopySkip& skip, records::CopyRecord& copy) {
     }
     near->set_begin(std::min(near->begin(), skip.begin()));
     near->set_end(std::max(near->end(), skip.end()));
+}
+
+// The sizes to which the topic's limits for all partitions together would shrink each of them now.
+Task<Result<std::vector<retention::SizesToKeep>>> find_whole_sizes(segments::Segments& stores, const StreamName& name,
+                                                                   records::StreamRecord record, Deadline deadline) {
+    store::convert_limits(record);
+    const TopicLimits all = limits_in(store::present_settings(record));
+    // A size that is carried over rises before it applies.
+    const TopicLimits limits{
+        .topic_bytes = store::is_carried_over(record.topic(), kWholeSizeSetting) ? std::nullopt : all.topic_bytes,
+        .max_bytes = store::is_carried_over(record.topic(), kMaxSizeSetting) ? std::nullopt : all.max_bytes};
+    const std::vector<SegmentId> ids = store::segment_for_each_partition(record);
+    std::vector<retention::PartitionFacts> facts(ids.size());
+    const auto measure = [&](std::size_t index) -> Task<Result<void>> {
+        MR_CO_TRY(facts[index].bytes, co_await stores.query_partition(segment_name(name, ids[index]),
+                                                                      {wire::PartitionQuery::Kind::kBytes}, deadline));
+        co_return ok();
+    };
+    const Executor executor = co_await this_executor();
+    if (limits != TopicLimits{}) MR_CO_TRY_VOID(co_await for_each_at_once(executor, ids.size(), measure));
+    co_return retention::sizes_to_keep(limits, facts);
 }
 
 }  // namespace
@@ -105,6 +128,8 @@ Task<Result<std::vector<std::int64_t>>> find_reaches(segments::Segments& stores,
         co_return Error{ErrorCode::kInvalidArgument, "the request has more limits than the topic has partitions"};
     const std::vector<SegmentId> ids = store::segment_for_each_partition(record);
     std::vector<std::int64_t> reaches(static_cast<std::size_t>(request.limits_size()));
+    if (reaches.empty()) co_return reaches;
+    MR_CO_TRY(const auto whole, co_await find_whole_sizes(stores, name, record, deadline));
     const auto find = [&](std::size_t place) -> Task<Result<void>> {
         const records::CopyLimit& limit = request.limits(static_cast<int>(place));
         MR_CO_TRY_VOID(check_copied_partition(record, limit.partition()));
@@ -124,6 +149,8 @@ Task<Result<std::vector<std::int64_t>>> find_reaches(segments::Segments& stores,
             if (stamped_end > 0) MR_CO_TRY_VOID(co_await widen(Kind::kStampedBefore, time_ms, stamped_end));
             if (time_ms > record.created_ms()) MR_CO_TRY_VOID(co_await widen(Kind::kStoredBefore, time_ms, INT64_MAX));
         }
+        if (const auto bytes = whole[index].when_read)
+            MR_CO_TRY_VOID(co_await widen(Kind::kLeavingBytes, *bytes, INT64_MAX));
         if (!limit.has_bytes() || limit.bytes() < 0) co_return ok();
         co_return co_await widen(Kind::kLeavingBytes, limit.bytes(), INT64_MAX);
     };

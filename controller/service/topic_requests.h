@@ -19,6 +19,7 @@ Result<void> check_is_named(const StreamName& name, const records::StreamRecord&
 // Checks that the result of a load is the topic that the request means. Errors: those of the load; kNotFound, kInUse.
 Result<void> check_is_topic(const StreamName& name, const Result<store::StoredStream>& stream,
                             const records::TopicRequest& request);
+records::StreamCutRecord cut_of_request(const records::TopicRequest::Cut& given);
 Error topic_is_sealed(const records::StreamRecord& record);
 records::Topic to_topic(const records::StreamRecord& record);
 

@@ -10,6 +10,7 @@
 #include "common/runtime/mutant.h"
 #include "controller/store/prelude.h"
 #include "controller/store/records.h"
+#include "controller/store/topic_limits.h"
 #include "controller/store/topics.h"
 #include "controller/store/values.h"
 
@@ -291,7 +292,7 @@ Result<records::StreamRecord> plan_conversion(const StreamName& name, const Stor
     topic.set_name(name.stream);
     topic.set_id(topic_id);
     topic.set_containers(static_cast<std::uint32_t>(owners.size()));
-    follow_policy(topic, retention_policy(stream.record.config()), static_cast<std::int64_t>(count));
+    adopt_policy(topic, retention_policy(stream.record.config()), static_cast<std::int64_t>(count));
     // Only binary keys move. A single segment precedes all new ones anyway, and a sealed stream gets no more events.
     const bool has_barrier = is_ordered && stream.record.current().segments_size() > 1 &&
                              stream.record.state() != records::StreamRecord::SEALED;

@@ -8,10 +8,10 @@
 #include <vector>
 
 #include "common/model/container_count.h"
-#include "common/runtime/mutant.h"
 #include "controller/store/partitions.h"
 #include "controller/store/records.h"
 #include "controller/store/stream_store.h"
+#include "controller/store/topic_limits.h"
 #include "controller/store/values.h"
 
 namespace millrace::controller::store {
@@ -27,49 +27,6 @@ constexpr int kProducerIdAttempts = 64;
 // Hundreds of names. The nodes look every second.
 constexpr std::size_t kTopicChangesBytes = 8 * 1024;
 constexpr int kTopicChangeAttempts = 16;
-
-std::optional<RetentionPolicy> size_policy(const TopicSettings& settings, std::int64_t partitions) {
-    const std::int64_t bytes = number_of(settings, "retention.bytes");
-    if (bytes < 0) return std::nullopt;
-    // A policy takes 0 for "no bound".
-    const std::int64_t total = std::min(bytes, INT64_MAX / partitions) * partitions;
-    return RetentionPolicy{.by = RetentionPolicy::By::kSize, .least = std::max<std::int64_t>(total, 1)};
-}
-
-std::string share_of(std::int64_t bytes, std::int64_t partitions) {
-    return std::to_string((bytes - 1) / partitions + 1);
-}
-
-std::optional<RetentionPolicy> policy_of(const TopicSettings& settings, std::int64_t partitions) {
-    if (!to_partition_settings(settings, 0).deletes && !MR_MUTANT("topic.retains_compacted")) return std::nullopt;
-    const std::int64_t ms = number_of(settings, "retention.ms");
-    if (ms < 0) return size_policy(settings, partitions);
-    return RetentionPolicy{.by = RetentionPolicy::By::kTime, .least = std::max<std::int64_t>(ms, 1)};
-}
-
-void put_settings(records::TopicRecord& topic, const TopicSettings& settings) {
-    if (settings == settings_of(topic)) return;
-    topic.set_settings_version(topic.settings_version() + 1);
-    topic.clear_settings();
-    for (const auto& [name, value] : settings) {
-        records::TopicSettingRecord& one = *topic.add_settings();
-        one.set_name(name);
-        one.set_value(value);
-    }
-}
-
-// A new topic's record lacks its partitions at first.
-std::int64_t partition_count(const StreamRecord& record) {
-    const int listed = record.topic().partitions_size();
-    return listed > 0 ? listed : record.config().min_segments();
-}
-
-void put_policy(records::ConfigRecord& config, const std::optional<RetentionPolicy>& policy) {
-    // The protocol's enum values.
-    config.set_retention_type(!policy ? 0 : policy->by == RetentionPolicy::By::kTime ? 1 : 2);
-    config.set_retention_param(policy ? policy->least : 0);
-    config.set_retention_max(0);
-}
 
 // `segments` are sorted by their keys.
 Result<void> check_partitions(const records::TopicRecord& topic, const std::vector<stream::Segment>& segments) {
@@ -170,13 +127,8 @@ bool changes_topic(const StreamRecord& was, const StreamRecord& now) {
     const auto seen = [](const StreamRecord& record) {
         std::vector<std::int64_t> preludes;
         for (const auto& one : record.topic().partitions()) preludes.push_back(one.prelude_bytes());
-        return std::tuple{is_visible_topic(record),
-                          record.state() == StreamRecord::SEALED,
-                          record.topic().settings_version(),
-                          record.topic().ages_by_offset(),
-                          record.topic().sizes_by_offset(),
-                          record.topic().is_policy_new(),
-                          std::move(preludes)};
+        return std::tuple{is_visible_topic(record), record.state() == StreamRecord::SEALED,
+                          record.topic().settings_version(), std::move(preludes)};
     };
     // Queues keep a prelude's records in memory, and a truncation can take some without moving its start.
     const bool has_cut_prelude = was.topic().has_prelude() && was.has_truncate() && !now.has_truncate();
@@ -205,97 +157,27 @@ PartitionSettings partition_settings(const records::TopicRecord& topic) {
     return settings;
 }
 
-void change_settings(StreamRecord& record, const TopicSettings& settings) {
-    const std::optional<RetentionPolicy> policy = policy_of(settings, partition_count(record));
-    // A policy from updateStream has more detail than the settings, and stays while they mean the same.
-    if (policy != policy_of(settings_of(record.topic()), partition_count(record)))
-        put_policy(*record.mutable_config(), policy);
-    put_settings(*record.mutable_topic(), settings);
+std::int64_t partition_count(const StreamRecord& record) {
+    const int listed = record.topic().partitions_size();
+    return listed > 0 ? listed : record.config().min_segments();
 }
 
-Result<void> change_config(StreamRecord& record, records::ConfigRecord config) {
+Result<void> change_config(StreamRecord& record, records::ConfigRecord config,
+                           const std::optional<RetentionPolicy>& shown) {
     const std::int64_t partitions = partition_count(record);
     if (config.scale_type() != 0 || config.min_segments() != partitions) MR_TRY_VOID(check_scalable(record));
     MR_TRY_VOID(divide_partitions(std::vector<KeyRange>(static_cast<std::size_t>(partitions)),
                                   static_cast<std::size_t>(config.min_segments())));
     const std::optional<RetentionPolicy> policy = retention_policy(config);
-    if (policy != retention_policy(record.config())) {
-        if (!partition_settings(record.topic()).deletes)
-            return Error{ErrorCode::kInvalidArgument, only_compacts(record.topic())};
-        follow_policy(*record.mutable_topic(), policy, partitions);
-    }
+    if (policy != shown && !partition_settings(record.topic()).deletes)
+        return Error{ErrorCode::kInvalidArgument, only_compacts(record.topic())};
     *record.mutable_config() = std::move(config);
+    policy == shown ? change_settings(record, settings_of(record.topic())) : change_policy(record, shown, policy);
     return ok();
-}
-
-void renew_limit(records::TopicRecord& topic, std::string_view setting) {
-    if (setting == "retention.ms") topic.set_ages_by_offset(true);
-    if (setting == "retention.bytes") topic.set_sizes_by_offset(true);
-}
-
-bool has_whole_size(const records::TopicRecord& topic) {
-    return !topic.sizes_by_offset() && number_of(settings_of(topic), "retention.bytes") >= 0;
-}
-
-records::SizeRule size_rule(const records::TopicRecord& topic) {
-    if (!has_whole_size(topic)) return records::SIZE_OF_PARTITION;
-    return topic.is_policy_new() ? records::SIZE_OF_TOPIC : records::SIZE_FROM_EARLIER;
-}
-
-void set_size_rule(records::TopicRecord& topic, records::SizeRule rule) {
-    if (rule == records::SIZE_UNSET) return;
-    topic.set_sizes_by_offset(rule == records::SIZE_OF_PARTITION);
-    topic.set_is_policy_new(rule != records::SIZE_FROM_EARLIER);
-}
-
-void follow_policy(records::TopicRecord& topic, const std::optional<RetentionPolicy>& policy, std::int64_t partitions) {
-    TopicSettings settings = settings_of(topic);
-    // A stream's policy promises its bytes to the whole stream, however they are spread.
-    topic.clear_sizes_by_offset();
-    settings.erase("retention.bytes");
-    settings.erase("retention.ms");
-    if (policy) {
-        const std::int64_t bound = policy->least > 0 ? policy->least : policy->most;
-        if (policy->by == RetentionPolicy::By::kTime)
-            settings["retention.ms"] = std::to_string(bound);
-        else
-            settings["retention.bytes"] = share_of(bound, partitions);
-    }
-    // An absent limit would return to its default when a client next replaces the settings.
-    for (const records::TopicDefaultRecord& one : topic.defaults()) {
-        if (one.name() == "retention.ms" || one.name() == "retention.bytes") settings.emplace(one.name(), "-1");
-    }
-    put_settings(topic, settings);
-}
-
-void follow_partition_count(StreamRecord& record, std::int64_t before) {
-    TopicSettings settings = settings_of(record.topic());
-    const std::optional<RetentionPolicy> policy = policy_of(settings, partition_count(record));
-    // A copy has its source's setting already.
-    const bool has_share = has_whole_size(record.topic()) && !record.has_copy();
-    if (policy == policy_of(settings, before)) {
-        // The policy shows an age or nothing, so only the share tells the size.
-        if (!has_share || !record.topic().is_policy_new()) return;
-        settings["retention.bytes"] = share_of(size_policy(settings, before)->least, partition_count(record));
-        return put_settings(*record.mutable_topic(), settings);
-    }
-    // A size for the whole topic stays, and the setting follows it. Without the flags, only its detail reveals it.
-    const std::optional<RetentionPolicy> was = retention_policy(record.config());
-    if (has_share && (record.topic().is_policy_new() || was != policy_of(settings, before)))
-        return follow_policy(*record.mutable_topic(), was, partition_count(record));
-    put_policy(*record.mutable_config(), policy);
-    // A bound on the wait for subscribers stays, unless the new size exceeds it.
-    if (was && policy && was->most > 0) record.mutable_config()->set_retention_max(std::max(was->most, policy->least));
 }
 
 bool stores_must_learn(const StreamRecord& was, const StreamRecord& now) {
     return to_partition_settings(settings_of(was.topic()), 0) != to_partition_settings(settings_of(now.topic()), 0);
-}
-
-std::optional<RetentionPolicy> size_limit(const StreamRecord& record) {
-    const std::optional<RetentionPolicy> policy = retention_policy(record.config());
-    if (!record.has_topic() || !policy || policy->by != RetentionPolicy::By::kTime) return std::nullopt;
-    return size_policy(settings_of(record.topic()), partition_count(record));
 }
 
 Result<void> check_scalable(const StreamRecord& record) {

@@ -40,31 +40,19 @@ bool changes_topic(const records::StreamRecord& was, const records::StreamRecord
 // One current segment of each partition. It answers for the partition, whose first segment may be gone.
 std::vector<SegmentId> segment_for_each_partition(const records::StreamRecord& record);
 
+// As they are stored. Users see present_settings().
 TopicSettings settings_of(const records::TopicRecord& topic);
 PartitionSettings partition_settings(const records::TopicRecord& topic);
 
-// Replaces the settings, and the stream's retention policy if they now mean another.
-void change_settings(records::StreamRecord& record, const TopicSettings& settings);
-// Replaces the configuration, and the settings for retention if its policy is another. kInvalidArgument: the
-// configuration does not suit this topic.
-Result<void> change_config(records::StreamRecord& record, records::ConfigRecord config);
-// Notes that a user has set this setting, so that a limit no longer waits for the stream's rule.
-void renew_limit(records::TopicRecord& topic, std::string_view setting);
-// Whether retention.bytes is only a partition's share of a size for the whole topic.
-bool has_whole_size(const records::TopicRecord& topic);
-records::SizeRule size_rule(const records::TopicRecord& topic);
-// Does nothing if the rule is unset.
-void set_size_rule(records::TopicRecord& topic, records::SizeRule rule);
-// Sets retention.ms or retention.bytes to what the policy means, and removes the other.
-void follow_policy(records::TopicRecord& topic, const std::optional<stream::RetentionPolicy>& policy,
-                   std::int64_t partitions);
-// Adapts a retention by size to the partitions that the topic has gained. It had `before`.
-void follow_partition_count(records::StreamRecord& record, std::int64_t before);
+// A new topic's record lacks its partitions at first, and then has their number only in its configuration.
+std::int64_t partition_count(const records::StreamRecord& record);
+// Replaces the configuration, and the limits in which its policy differs from `shown`. kInvalidArgument: the
+// configuration does not suit this topic. REQUIRES: the limits have the present form (topic_limits.h).
+Result<void> change_config(records::StreamRecord& record, records::ConfigRecord config,
+                           const std::optional<stream::RetentionPolicy>& shown);
 // Whether the stores must learn the settings of `now`.
 bool stores_must_learn(const records::StreamRecord& was, const records::StreamRecord& now);
 
-// The second bound of a topic that has both retention settings. Its policy holds only the time.
-std::optional<stream::RetentionPolicy> size_limit(const records::StreamRecord& record);
 // kInvalidArgument for a topic that must keep one segment for each partition.
 Result<void> check_scalable(const records::StreamRecord& record);
 // kInvalidArgument unless each partition has one current segment, and no older one that the cleaner cannot reach.

@@ -209,9 +209,6 @@ Task<Result<void>> Steps::note_ends(StreamName name, int count, records::StreamR
 Task<Result<void>> Steps::cut_partitions(StreamName name, const records::StreamRecord& record) {
     const records::TruncateIntent& intent = record.truncate();
     const std::vector<SegmentId> current = store::segment_for_each_partition(record);
-    if (std::ranges::any_of(record.topic().partitions(), [](const auto& one) { return one.prelude_bytes() > 0; }))
-        MR_LOG_INFO("a prelude is cut: consumers skip its holes, and stream readers may keep some deleted events",
-                    {"stream", name.to_string()});
     std::vector<SegmentId> ids;
     std::map<std::string, std::int64_t> offsets;
     for (int i = 0; i < intent.starts_size(); ++i) {

@@ -21,6 +21,7 @@ constexpr auto kGroupSettings = std::to_array<TopicSetting>({
     {.name = kDeadLettersSetting, .initial = ""},
     {.name = "millrace.share.order", .initial = "none", .choices = "none,key"},
     {"millrace.share.retry.ms", kWhole, "0", 0, 3'600'000},
+    {kSubscriberSetting, kSwitch, "false"},
     {"share.assignment.interval.ms", kWhole, "1000", 0, 15'000},
     {"share.assignor.offload.enable", kSwitch, "true"},
     {.name = kStartSetting, .initial = "latest"},

@@ -17,6 +17,7 @@ namespace millrace::kafka::groups {
 
 inline constexpr const char* kStartSetting = "share.auto.offset.reset";
 inline constexpr const char* kDeadLettersSetting = "errors.deadletterqueue.topic.name";
+inline constexpr const char* kSubscriberSetting = "millrace.share.subscriber";
 // A topic takes dead letters only while this setting of its own is true.
 inline constexpr const char* kTakesDeadLettersSetting = "errors.deadletterqueue.group.enable";
 

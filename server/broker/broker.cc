@@ -115,6 +115,13 @@ rpc::Handler Broker::queue_calls() {
     return [this](rpc::Request request) { return parts_->queue_calls.handle(std::move(request)); };
 }
 
+Task<Result<std::string>> Broker::find_subscribers(std::string request) {
+    records::KafkaGroupsRequest asked;
+    MR_CHECK(asked.ParseFromString(request));
+    MR_CO_TRY(const records::KafkaGroups found, co_await parts_->admin.find_subscribers(std::move(asked)));
+    co_return found.SerializeAsString();
+}
+
 std::string Broker::trouble() const {
     return parts_->groups.damage().empty() ? parts_->shared.group_budget.warning() : parts_->groups.damage();
 }

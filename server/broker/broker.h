@@ -30,6 +30,8 @@ public:
     rpc::Handler group_calls();
     // Likewise for proto::kKafkaQueuesMethod.
     rpc::Handler queue_calls();
+    // Serves ControllerOptions::find_subscribers.
+    Task<Result<std::string>> find_subscribers(std::string request);
     // Names groups whose stored state is lost or damaged, as of some seconds ago, or says that their memory runs out.
     // Empty if all is well.
     std::string trouble() const;

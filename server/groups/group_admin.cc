@@ -109,7 +109,8 @@ Task<Result<std::string>> GroupAdmin::handle(rpc::Request call) {
     if (!server::is_paged(request) && request.group().size() > groups::kGroupIdBytesMax)
         co_return Error{ErrorCode::kInvalidArgument, "a Kafka group's id has at most 1,024 bytes"};
     caller.scope = request.scope();
-    const bool is_internal = request.forwarded() || asks_partitions || request.action() == Request::TERMS ||
+    const bool gathers = request.action() == Request::SUBSCRIBERS && !request.forwarded();
+    const bool is_internal = gathers || request.forwarded() || asks_partitions || request.action() == Request::TERMS ||
                              request.action() == Request::FIND_TIME || request.action() == Request::FIND_UNENDED;
     if (is_internal && caller.identity && !caller.identity->node)
         co_return refuse_group_call(caller, "", "only a node may forward a call");
@@ -117,7 +118,9 @@ Task<Result<std::string>> GroupAdmin::handle(rpc::Request call) {
                        : request.action() == Request::ABORT_TRANSACTION ? &GroupAdmin::abort_transaction
                        : lists                                          ? &GroupAdmin::list
                                                                         : &GroupAdmin::serve_group;
-    auto answer = co_await (is_internal ? local_.answer(request) : (this->*serve)(caller, request));
+    auto answer = co_await (gathers       ? find_subscribers(request)
+                            : is_internal ? local_.answer(request)
+                                          : (this->*serve)(caller, request));
     // Clients take that code for a server that runs no groups.
     if (!answer && answer.error().is(ErrorCode::kUnsupported))
         co_return Error{ErrorCode::kFailedPrecondition, answer.error().detail()};
@@ -130,9 +133,10 @@ Task<Result<std::string>> GroupAdmin::handle(rpc::Request call) {
 GroupAdmin::Answer GroupAdmin::ask_node(const ClusterMap& cluster, const ClusterMap::Node& node, Request request) {
     if (node.id == cluster.self) co_return co_await local_.answer(std::move(request));
     request.set_forwarded(true);
-    const bool only_shows = request.action() == Request::TERMS || request.action() == Request::QUEUES ||
-                            request.action() == Request::LIST || request.action() == Request::DESCRIBE ||
-                            request.action() == Request::LIST_TRANSACTIONS || request.action() == Request::FIND_UNENDED;
+    const bool only_shows = request.action() == Request::SUBSCRIBERS || request.action() == Request::TERMS ||
+                            request.action() == Request::QUEUES || request.action() == Request::LIST ||
+                            request.action() == Request::DESCRIBE || request.action() == Request::LIST_TRANSACTIONS ||
+                            request.action() == Request::FIND_UNENDED;
     const std::unique_ptr<rpc::Channel> channel = shared_.options.channel(node.controller);
     Result<std::string> bytes =
         co_await channel->call(std::string{proto::kKafkaGroupsMethod}, request.SerializeAsString(),

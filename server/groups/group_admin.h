@@ -31,6 +31,8 @@ public:
     // Finds where a share group with these settings would begin in these topics.
     Task<Result<groups::Starts>> find_starts(std::string scope, std::vector<std::string> names,
                                              groups::ShareSettings settings);
+    // Serves the action SUBSCRIBERS, and checks no permission. kUnavailable: a subscriber may be missing.
+    Answer find_subscribers(Request request);
     // Returns once the group's queues on all nodes follow its present terms. Errors: kUnavailable.
     Task<Result<void>> refresh_queues(std::string scope, std::string group);
 

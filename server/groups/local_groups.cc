@@ -355,6 +355,7 @@ Task<Result<records::KafkaGroups>> LocalGroups::answer(GroupsRequest request) {
     if (request.action() == GroupsRequest::FIND_ENDS)
         co_return co_await TopicEnds{shared_, *this}.of_this_node(request);
     if (request.action() == GroupsRequest::FIND_UNENDED) co_return co_await find_unended();
+    if (request.action() == GroupsRequest::SUBSCRIBERS) co_return co_await find_subscribers(std::move(request));
     if (request.action() == GroupsRequest::ABORT_TRANSACTION)
         co_return co_await abort_transaction({request.scope(), request.group(), true});
     if (request.action() == GroupsRequest::QUEUES || request.action() == GroupsRequest::REFRESH_QUEUES)

@@ -61,6 +61,7 @@ private:
     // Leaves out deleted topics.
     Task<void> add_lags(records::KafkaGroup& group);
     Task<Result<records::KafkaGroups>> find_time(records::KafkaGroupsRequest request);
+    Task<records::KafkaGroups> find_subscribers(records::KafkaGroupsRequest request);
     Task<std::string> find_damage();
     Task<void> sweep();
 

@@ -47,6 +47,13 @@ Task<Result<void>> GroupAdmin::check_settings(const Caller& caller, Request& req
         MR_CO_TRY(const std::string value, groups::checked_group_setting(name, text.empty() ? NullableString{} : text));
         if (value == (group.settings().contains(name) ? group.settings().at(name) : "")) continue;
         (*request.mutable_settings())[name] = value;
+        if (name == groups::kSubscriberSetting && value == "true") {
+            if (!allows(shared_.loops.front()->shard.commons().options.level(), feature::kTopicLimits))
+                co_return Error{ErrorCode::kFailedPrecondition,
+                                "a queue can subscribe from feature level 6 on. Run 'millrace cluster finish-upgrade'"};
+            // It holds retention back, and the group may later gain any topic of the scope.
+            MR_CO_TRY_VOID(need_for_group_call(caller, Permission::kReadUpdate, auth::scope_resource(scope)));
+        }
         // The node writes dead letters with its own rights. Without a target, the other setting has no effect.
         const bool has_target =
             name == groups::kDeadLettersSetting || group.settings().contains(groups::kDeadLettersSetting);

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "common/kafka/mirror_names.h"
+#include "common/model/topic_limits.h"
 #include "server/kafka/handlers.h"
 #include "server/kafka/mirror_answers.h"
 #include "server/kafka/replicas.h"
@@ -15,8 +16,17 @@ namespace {
 
 using Described = std::vector<DescribeConfigsResponse::Config>;
 
-Described describe_topic(const Topic& topic, bool with_synonyms) {
+Described describe_topic(const Topic& topic, bool with_synonyms, bool for_mirror) {
     Described all;
+    // Tools copy or remove a topic's own settings, but leave read-only ones alone.
+    for (const char* const name : kOwnLimitSettings) {
+        if (!topic.settings.contains(name)) continue;
+        all.push_back({.name = name,
+                       .value = topic.settings.at(name),
+                       .read_only = !for_mirror,
+                       .config_source = for_mirror ? source_of(topic, name) : ConfigSource::kStaticBroker,
+                       .config_type = ConfigType::kLong});
+    }
     for (const TopicSetting& setting : topic_settings()) {
         const std::string name{setting.name};
         const std::string value{value_of(topic.settings, name)};
@@ -117,7 +127,7 @@ Task<DescribeConfigsResponse> serve(Exchange& exchange, DescribeConfigsRequest r
         } else if (resource.resource_type == ResourceType::kTopic) {
             const FoundTopic found = co_await exchange.find_topic(name, Permission::kDescribe);
             failure = found.failure;
-            if (found.topic) configs = describe_topic(*found.topic, request.include_synonyms);
+            if (found.topic) configs = describe_topic(*found.topic, request.include_synonyms, is_mirror(exchange));
             if (found.topic && is_mirror(exchange)) add_identity(*found.topic, configs);
         } else if (resource.resource_type == ResourceType::kGroup) {
             failure = co_await describe_group_settings(exchange, name, request.include_synonyms, configs);

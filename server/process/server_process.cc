@@ -355,14 +355,16 @@ std::map<std::string, Endpoint> ServerProcess::kafka_listeners() const {
     return addresses;
 }
 
-controller::ControllerOptions ServerProcess::controller_options() const {
-    return security_.protect(
+controller::ControllerOptions ServerProcess::controller_options() {
+    controller::ControllerOptions options = security_.protect(
         controller::ControllerOptions{.listen = {.host = *settings_.bind, .port = port_of(settings_.controller_port)},
                                       .retention_period = *settings_.retention_period,
                                       .watermark_period = *settings_.watermark_period,
                                       .transaction_lease_max = *settings_.transaction_lease_max,
                                       .scaling = settings_.scaling_options(),
                                       .epochs_before_head = *settings_.epochs_before_head});
+    if (broker_) options.find_subscribers = std::bind_front(&kafka::Broker::find_subscribers, &*broker_);
+    return options;
 }
 
 void ServerProcess::warn_of_advertised_ipv6() const {

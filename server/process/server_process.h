@@ -88,7 +88,7 @@ public:
     // The advertised addresses of the further listeners, by name.
     std::map<std::string, Endpoint> kafka_listeners() const;
     // Leaves the addresses of the segment store, and the containers, to the caller.
-    controller::ControllerOptions controller_options() const;
+    controller::ControllerOptions controller_options();
     void warn_of_advertised_ipv6() const;
     // Tells systemd that the start has succeeded.
     void started();

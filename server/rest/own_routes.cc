@@ -182,14 +182,14 @@ Answer truncate_stream(Call& call) {
     Result<Position> head = Position::parse(trimmed(at));
     if (at == "tail") head = co_await admin.tail(call.stream());
     if (!head) co_return head.error();
-    std::vector<std::int64_t> partitions;
+    bool is_done = false;
     if (at == "tail") {
-        MR_CO_TRY(partitions, co_await client::excess_of(call.client.controller, {*head, true}));
+        MR_CO_TRY(is_done, co_await client::truncate_topic(call.client.controller, {*head, true}));
     }
-    auto truncation = partitions.empty() ? admin.truncate(call.stream(), *head)
-                                         : client::truncate_topic(call.client.controller, {*head, true});
-    MR_CO_TRY_VOID(co_await std::move(truncation));
-    co_return json_reply({{"head", head->to_string()}});
+    if (!is_done) MR_CO_TRY_VOID(co_await admin.truncate(call.stream(), *head));
+    // A topic may keep more than the position does.
+    MR_CO_TRY(const Position real, co_await admin.head(call.stream()));
+    co_return json_reply({{"head", real.to_string()}});
 }
 
 }  // namespace millrace::server::rest

@@ -377,7 +377,6 @@ TopicHandle TopicCache::to_topic(const std::string& scope, const records::Topic&
     topic.applied.version = record.settings_version();
     for (const auto& growth : record.growths()) topic.growths.emplace_back(growth.ends().begin(), growth.ends().end());
     topic.stream = stream;
-    topic.size_rule = record.size_rule();
     topic.replicas = record.replicas();
     topic.inherited.assign(record.inherited().begin(), record.inherited().end());
     return std::make_shared<const Topic>(std::move(topic));

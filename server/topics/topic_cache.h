@@ -53,7 +53,6 @@ struct Topic {
     StreamName stream{};
     std::int32_t replicas = 0;             // 0: nobody has chosen a replication factor
     std::vector<std::string> inherited{};  // the names in `settings` that have the server's defaults
-    records::SizeRule size_rule = records::SIZE_UNSET;
     // For each time that it got more partitions, oldest first: the end of each partition that it had before.
     std::vector<std::vector<std::int64_t>> growths{};
 };

@@ -17,7 +17,7 @@
 #include "cli/mirror/batch_calls.h"
 #include "cli/mirror/kafka/source_reader.h"
 #include "cli/mirror/source.h"
-#include "common/model/topic_settings.h"
+#include "common/model/topic_limits.h"
 #include "common/runtime/asio/thread_pool.h"
 #include "common/runtime/permits.h"
 #include "proto/records/copy_calls.pb.h"
@@ -82,9 +82,13 @@ struct TopicCopy {
     bool runs() const { return state == Progress::State::kCopying; }
     bool compacts() const { return to_partition_settings(settings, 0).compacts; }
     // Negative if records do not expire.
-    std::int64_t retention_ms() const { return limit("retention.ms"); }
-    std::int64_t limit(std::string_view name) const {
-        return to_partition_settings(settings, 0).deletes ? number_of(settings, name) : -1;
+    std::int64_t retention_ms() const {
+        const TopicLimits all = limits();
+        return all.age_ms && all.max_age_ms ? std::min(*all.age_ms, *all.max_age_ms)
+                                            : all.age_ms.value_or(all.max_age_ms.value_or(-1));
+    }
+    TopicLimits limits() const {
+        return to_partition_settings(settings, 0).deletes ? limits_in(settings) : TopicLimits{};
     }
     // Takes the skipped ranges from the controller's reply.
     void adopt(const records::Copy& copy);

@@ -122,8 +122,13 @@ Task<Result<TargetTopics::Shape>> TargetTopics::adjust(const TopicCopy& topic, S
     // A copy that was created below feature level 5 has no replicas. It keeps its rules until a setting changes.
     const bool inherits_others = found.replicas() > 0 && !std::ranges::equal(found.inherited(), config.defaults, {}, {},
                                                                              &TopicSettings::value_type::first);
-    const bool has_other_size = found.replicas() > 0 && found.size_rule() != config.size_rule;
-    if ((settings_of(found) != settings || inherits_others || has_other_size) && !is_dry_run_) {
+    // The target gives the share that a source of version 0.6 shows its own name, unless it has that version too.
+    TopicSettings shown = settings;
+    const bool is_renamed =
+        config.size_rule != records::SIZE_OF_PARTITION && found.size_rule() == records::SIZE_OF_PARTITION;
+    if (is_renamed) share_to_topic_size(shown, partitions);
+    const bool has_other_size = found.replicas() > 0 && found.size_rule() != config.size_rule && !is_renamed;
+    if ((settings_of(found) != shown || inherits_others || has_other_size) && !is_dry_run_) {
         wanted.set_replace_settings(true);
         const auto changed = co_await call(proto::kChangeTopicMethod, wanted);
         if (!changed) co_return as_cause(changed.error(), "copy the source's settings");

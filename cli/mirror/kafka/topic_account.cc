@@ -37,10 +37,12 @@ Task<Result<void>> account_for_topic(const Context& context, const TopicCopy& to
                         topic.name + ": " + (topic.trouble.empty() ? "a partition has no leader" : topic.trouble)};
     }
     const std::int64_t expired_ms = topic.retention_ms() >= 0 ? now_ms - topic.retention_ms() : 0;
-    // A size for the whole topic cuts by the order of arrival, which differs in a copy. So only the share is certain.
-    const std::int64_t bytes = topic.limit("retention.bytes");
+    const TopicLimits limits = topic.limits();
+    // The target knows the sizes for the whole topic. One that version 0.6 shows as a share deletes nothing at first.
+    const std::int64_t bytes = topic.size_rule == records::SIZE_OF_PARTITION ? limits.partition_bytes.value_or(-1) : -1;
+    const bool has_size = bytes >= 0 || limits.topic_bytes || limits.max_bytes;
     records::CopyRequest request;
-    for (std::size_t index = 0; index < topic.copied_partitions && (expired_ms > 0 || bytes >= 0); ++index) {
+    for (std::size_t index = 0; index < topic.copied_partitions && (expired_ms > 0 || has_size); ++index) {
         records::CopyLimit& limit = *request.add_limits();
         limit.set_partition(static_cast<std::int32_t>(index));
         limit.set_before_ms(expired_ms);
@@ -64,17 +66,15 @@ Task<Result<void>> account_for_topic(const Context& context, const TopicCopy& to
     for (const PartitionCopy& partition : topic.partitions) {
         const Bounds held = partition.newest->bounds;
         offsets += static_cast<std::uint64_t>(std::max<std::int64_t>(held.end - held.start, 0));
-        if (bytes >= 0 && partition.end < held.end)
+        if (has_size && partition.end < held.end)
             account.remarks.insert("only a complete copy shows what the retention.bytes of " + topic.name +
                                    " would delete");
         const std::int64_t reach = std::min(copy.reaches(partition.name.index), held.end);
         if (reach <= held.start) continue;
-        const std::string verb = topic.size_rule == records::SIZE_OF_PARTITION ? "would" : "may";
-        // In a Millrace, a higher limit can replace a whole size or an earlier rule, and then delete more.
-        const char* const advice = topic.is_from_kafka ? "raise its retention.ms or retention.bytes"
-                                                       : "set its retention.ms and retention.bytes to -1";
+        const char* const advice =
+            topic.is_from_kafka ? "raise its retention.ms or retention.bytes" : "raise its limits";
         account.lacking.emplace(Lack::kRetention,
-                                "retention " + verb + " delete " +
+                                "retention would delete " +
                                     offsets_title(topic.name, partition.name.index, held.start, reach) +
                                     ", which the source still holds. To keep them, " + advice);
     }

@@ -83,6 +83,7 @@ Task<Result<void>> PortRig::start_process() {
     }
     process.broker.emplace(process.runtime, std::move(options));
     process.local_calls.add(std::string{proto::kKafkaGroupsMethod}, process.broker->group_calls());
+    control.find_subscribers = std::bind_front(&Broker::find_subscribers, &*process.broker);
     store.ports = {process.broker->data_port({"0.0.0.0", 12345}), process.broker->kafka_port({"0.0.0.0", kKafkaPort})};
     store.loops = &process.loops.loops();
     store.limits = process.limits.get();

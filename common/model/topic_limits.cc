@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "common/model/topic_limits.h"
+
+#include <algorithm>
+#include <string>
+
+namespace millrace {
+
+TopicLimits limits_in(const TopicSettings& settings) {
+    const auto limit = [&settings](const char* name) {
+        const std::int64_t value = number_of(settings, name);
+        return value < 0 ? std::nullopt : std::optional{value};
+    };
+    return {limit(kAgeSetting), limit(kPartitionSizeSetting), limit(kWholeSizeSetting), limit(kMaxAgeSetting),
+            limit(kMaxSizeSetting)};
+}
+
+void share_to_topic_size(TopicSettings& settings, std::int64_t partitions) {
+    const std::optional<std::int64_t> share = limits_in(settings).partition_bytes;
+    if (!share) return;
+    settings[kWholeSizeSetting] = std::to_string(size_of_all(*share, partitions));
+    settings.erase(kPartitionSizeSetting);
+}
+
+std::int64_t size_of_all(std::int64_t partition_bytes, std::int64_t partitions) {
+    return partition_bytes > INT64_MAX / std::max<std::int64_t>(partitions, 1) ? INT64_MAX
+                                                                               : partition_bytes * partitions;
+}
+
+}  // namespace millrace

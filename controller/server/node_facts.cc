@@ -1,0 +1,104 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "controller/server/node_facts.h"
+
+#include <map>
+#include <utility>
+#include <vector>
+
+#include "common/cluster/view.h"
+#include "common/load/load_report.h"
+#include "common/model/segment_name.h"
+#include "common/runtime/at_once.h"
+#include "proto/controller/kafka_groups.h"
+
+namespace millrace::controller {
+
+namespace {
+
+// A node that is frozen resets no connection. The direct questions then follow its containers to their next node.
+constexpr std::chrono::seconds kNodeFactsLimit{3};
+// The other node asks all nodes in turn.
+constexpr std::chrono::seconds kSubscribersLimit{15};
+
+}  // namespace
+
+Task<Result<std::string>> NodeFacts::call(Endpoint node, std::string method, std::string body,
+                                          std::chrono::seconds limit) {
+    const std::unique_ptr<rpc::Channel> channel = rpc_.channel(std::move(node));
+    Result<std::string> reply =
+        co_await channel->call(std::move(method), std::move(body), Deadline::after(runtime_.clock, limit));
+    co_await channel->close();
+    co_return reply;
+}
+
+Task<Result<records::PartitionsReply>> NodeFacts::describe(records::PartitionsRequest request) {
+    if (!options_.cluster) co_return co_await TopicFacts::describe(std::move(request));
+    std::map<cluster::NodeId, std::vector<int>> by_node;
+    records::PartitionsReply reply;
+    for (int place = 0; place < request.questions_size(); ++place) {
+        const auto& state = options_.cluster->view->state();
+        const cluster::Member* const node =
+            state.server(container_of(request.questions(place).segment(), state.containers()));
+        by_node[node != nullptr ? node->id : cluster::kNoNode].push_back(place);
+        reply.add_facts();
+    }
+    using Share = std::pair<cluster::NodeId, std::vector<int>>;
+    const auto ask = [&](Share share) -> Task<Result<void>> {
+        records::PartitionsRequest part;
+        for (const int place : share.second) *part.add_questions() = request.questions(place);
+        MR_CO_TRY(const records::PartitionsReply found, co_await ask_node(share.first, std::move(part)));
+        for (int next = 0; const int place : share.second) *reply.mutable_facts(place) = found.facts(next++);
+        if (!found.trouble().empty()) reply.set_trouble(found.trouble());
+        co_return ok();
+    };
+    MR_CO_TRY_VOID(co_await for_each_at_once(std::vector<Share>{by_node.begin(), by_node.end()}, ask));
+    co_return reply;
+}
+
+Task<Result<records::PartitionsReply>> NodeFacts::ask_node(cluster::NodeId node, records::PartitionsRequest request) {
+    const auto& state = options_.cluster->view->state();
+    const cluster::Member* const member = state.member(node);
+    // A node of version 0.6 does not know the call.
+    if (member != nullptr && member->controller && node != options_.cluster->node &&
+        allows(state.settings.level, feature::kTopicLimits)) {
+        const Result<std::string> bytes =
+            co_await call(cluster::controller_inside(*member), std::string{kDescribePartitionsMethod},
+                          request.SerializeAsString(), kNodeFactsLimit);
+        records::PartitionsReply reply;
+        if (bytes && reply.ParseFromString(*bytes) && reply.facts_size() == request.questions_size()) co_return reply;
+    }
+    co_return co_await TopicFacts::describe(std::move(request));
+}
+
+Task<Result<std::string>> NodeFacts::answer(std::string body) {
+    records::PartitionsRequest request;
+    if (!request.ParseFromString(body) || request.questions_size() > kMaxPartitions)
+        co_return Error{ErrorCode::kInvalidArgument, "the request is not a PartitionsRequest of one topic"};
+    MR_CO_TRY(const records::PartitionsReply reply, co_await TopicFacts::describe(std::move(request)));
+    co_return reply.SerializeAsString();
+}
+
+Task<Result<records::KafkaGroups>> NodeFacts::find_queues(std::string scope, std::uint64_t topic_id) {
+    records::KafkaGroupsRequest request;
+    request.set_action(records::KafkaGroupsRequest::SUBSCRIBERS);
+    request.set_scope(std::move(scope));
+    request.add_topics()->set_id(topic_id);
+    // A server in which no node has both a controller and a store runs no queues.
+    Result<std::string> bytes = std::string{};
+    if (options_.find_subscribers) {
+        bytes = co_await options_.find_subscribers(request.SerializeAsString());
+    } else if (options_.cluster) {
+        const auto& members = options_.cluster->view->state().members;
+        const auto other =
+            std::ranges::find_if(members, [](auto& one) { return one.second.controller && one.second.data; });
+        if (other != members.end())
+            bytes = co_await call(cluster::controller_inside(other->second), std::string{proto::kKafkaGroupsMethod},
+                                  request.SerializeAsString(), kSubscribersLimit);
+    }
+    records::KafkaGroups groups;
+    if (!bytes && !bytes.error().is(ErrorCode::kUnsupported)) co_return bytes.error();
+    if (bytes && !groups.ParseFromString(*bytes)) co_return Error{ErrorCode::kInternal, "a node's reply is malformed"};
+    co_return groups;
+}
+
+}  // namespace millrace::controller

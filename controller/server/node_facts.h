@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Gets retention's facts from the nodes that have them: one call describePartitions to each node with partitions of the
+// topic, and the subscribing queues from any node that runs queues (docs/formats/topic-cuts.md).
+// Thread rule: one executor. Lifetime: the arguments outlive it, and it outlives its calls.
+#pragma once
+
+#include "controller/retention/topic_facts.h"
+#include "controller/server/controller.h"
+
+namespace millrace::controller {
+
+inline constexpr std::string_view kDescribePartitionsMethod = "/millrace.Cluster/describePartitions";
+
+class NodeFacts final : public retention::TopicFacts {
+public:
+    NodeFacts(Runtime runtime, rpc::Rpc& rpc, segments::Segments& segments, const ControllerOptions& options)
+        : TopicFacts{segments, runtime.clock}, runtime_{runtime}, rpc_{rpc}, options_{options} {}
+
+    Task<Result<records::PartitionsReply>> describe(records::PartitionsRequest request) override;
+    Task<Result<records::KafkaGroups>> find_queues(std::string scope, std::uint64_t topic_id) override;
+    // Serves kDescribePartitionsMethod.
+    Task<Result<std::string>> answer(std::string body);
+
+private:
+    Task<Result<records::PartitionsReply>> ask_node(cluster::NodeId node, records::PartitionsRequest request);
+    Task<Result<std::string>> call(Endpoint node, std::string method, std::string body, std::chrono::seconds limit);
+
+    const Runtime runtime_;
+    rpc::Rpc& rpc_;
+    const ControllerOptions& options_;
+};
+
+}  // namespace millrace::controller
