@@ -40,6 +40,7 @@ constexpr std::size_t kSharedPartitionBytes = 192;
 constexpr std::size_t kShareSessionBytes = 1024;
 // Kafka's limit for a whole broker.
 constexpr std::size_t kSessionsOfConnectionMax = 2000;
+constexpr std::int8_t kBatchOptimized = 0;
 
 Failure check_acknowledgements(const std::vector<AcknowledgementBatch>& batches, bool may_renew) {
     std::int64_t next = 0;
@@ -115,6 +116,7 @@ private:
     void take(Loop& loop, Part& part);
     Task<void> wait(MonotonicTime until);
     Task<void> sync(Subrequest& subrequest, Stop& stop);
+    Task<void> take_back(Subrequest& subrequest, Stop& stop);
     void fail(Part& part, Failure failure);
     ShareFetchResponse reply();
 
@@ -360,6 +362,11 @@ Task<ShareFetchResponse> Sharing::run() {
         if (stop.has_steps)
             co_await exchange_.run_on(*stop.loop, [&](Subrequest& subrequest) { return sync(subrequest, stop); });
     }
+    if (bytes_ > 0 && (is_overtaken_ || exchange_.is_cancelled())) {
+        for (Stop& stop : stops_)
+            co_await exchange_.run_on(*stop.loop, [&](Subrequest& subrequest) { return take_back(subrequest, stop); });
+        bytes_ = 0;
+    }
     if (is_overtaken_) {
         connection_.was_refused = true;
         co_await end_share_session(exchange_.port(), session_);
@@ -446,11 +453,12 @@ void Sharing::take(Loop& loop, Part& part) {
     bool is_alone = false;
     part.records = {};
     const bool is_ordered = part.queue->settings().is_ordered;
-    if (is_ordered && !part.wanted.has_given_records && part.queue->has_locks(holder_))
-        session_->repeats_records = true;
     if (is_ordered) records_left_ = std::min(records_left_, paced_);
-    part.taken = part.queue->take({holder_, session_->number, records_left_, bytes_max_ - bytes_, bytes_ == 0}, encode,
-                                  &is_alone);
+    const bool completes_batch = !is_ordered && request_.share_acquire_mode == kBatchOptimized;
+    part.taken =
+        part.queue->take({holder_, session_->number, records_left_, bytes_max_ - bytes_, bytes_ == 0, completes_batch},
+                         encode, &is_alone);
+    if (is_ordered && part.taken.is_repeat) session_->repeats_records = true;
     for (const Taken::Range& range : part.taken.ranges)
         records_left_ -= std::min(records_left_, static_cast<std::size_t>(range.last - range.first + 1));
     if (is_alone) records_left_ = 0;
@@ -518,6 +526,18 @@ Task<void> Sharing::sync(Subrequest& subrequest, Stop& stop) {
             fail(*part, std::move(failure));
         }
     }
+}
+
+// The member will not get these records, so their deliveries must not count.
+Task<void> Sharing::take_back(Subrequest& subrequest, Stop& stop) {
+    for (Part* const part : stop.parts) {
+        if (part->taken.ranges.empty()) continue;
+        const Taken taken = std::exchange(part->taken, {});
+        if (const QueueHandle queue =
+                exchange_.port().queues.queues_on(subrequest.loop()).find(LiveQueues::key_of(part->name)))
+            queue->take_back(holder_, taken);
+    }
+    co_return;
 }
 
 void Sharing::fail(Part& part, Failure failure) {

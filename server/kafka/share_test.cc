@@ -136,6 +136,43 @@ TEST_F(KafkaShares, GiveEachPollWhatItAsksForWithoutOrder) {
     EXPECT_THAT(work(ann, 5, 1s), Each(500u));
 }
 
+TEST_F(KafkaShares, CompleteABatchUnlessTheLimitIsStrict) {
+    begin({});
+    write_batches(3, 40);
+    Sharer ann = worker("ann");
+    ann.records_max = 10;
+    EXPECT_THAT(work(ann, 1, 0s), ElementsAre(10));
+    ann.acquire_mode = 0;
+    EXPECT_THAT(work(ann, 3, 0s), ElementsAre(30, 40, 40));
+}
+
+TEST_F(KafkaShares, DivideNothingAmongMembersWithoutOrder) {
+    begin({});
+    Sharer ann = worker("ann");
+    Sharer bob = worker("bob");
+    EXPECT_THAT(take(bob), IsEmpty());
+    write_batches(1, 5);
+    EXPECT_THAT(work(ann, 1, 0s), ElementsAre(5));
+}
+
+TEST_F(KafkaShares, CountNoDeliveryWhoseReplyIsNotSent) {
+    begin({{"share.delivery.count.limit", "1"}});
+    write({"a1"});
+    Sharer bob = worker("bob");
+    // The sync outlasts first the connection, and then the server's own limit.
+    for (const bool hangs_up : {true, false}) {
+        Sharer ann = worker("ann");
+        world_.run_for(1s);
+        node_.disk().stall(hangs_up ? 3s : 15s);
+        ann.client->send(ann.fetch());
+        world_.run_for(1s);
+        if (!hangs_up) EXPECT_THAT(deliveries_of(receive<ShareFetchResponse>(*ann.client)), IsEmpty());
+        hang_up(*ann.client);
+        world_.run_for(15s);
+    }
+    EXPECT_THAT(take(bob), ElementsAre("a1#1"));
+}
+
 TEST_F(KafkaShares, GiveAWorkerItsPartAtItsPaceInKeyOrder) {
     begin({kByKey});
     write_batches(1, 40);
