@@ -11,6 +11,7 @@
 #include "common/model/store_attributes.h"
 #include "common/runtime/mutant.h"
 #include "common/telemetry/log.h"
+#include "segmentstore/container/hash_rule.h"
 #include "segmentstore/container/topic_outcomes.h"
 #include "segmentstore/container/transient.h"
 #include "segmentstore/state/topic_change.h"
@@ -21,10 +22,6 @@ namespace millrace::container {
 namespace {
 
 constexpr std::size_t kTopicAppendBytesMax = kMaxOperationBytes - kAppendHeadBytes - kStampFrameBytes;
-
-constexpr const char* kIgnoresHash =
-    "the topic has Kafka's hash, which this writer ignores, so a key would land in two partitions. Write with a "
-    "current Millrace client or a Kafka producer, or create the topic with 'millrace stream create --hash millrace'";
 
 // Returns why a stream client may not append these frames, or nullptr.
 const char* events_problem(const Result<ScannedFrames>& frames, TopicRole role, const Partition* partition) {
@@ -40,12 +37,6 @@ const char* events_problem(const Result<ScannedFrames>& frames, TopicRole role, 
         return "the topic is compacted, so each record needs a key. Write events with a key, through a "
                "Kafka producer or a current Millrace client";
     return nullptr;
-}
-
-// With one partition, both hashes choose the same segment.
-bool ignores_hash(WriterId writer, const Partition* partition) {
-    return partition != nullptr && partition->spec.settings.kafka_hash && partition->spec.keys != KeyRange{0, 1} &&
-           writer != with_hash_tag(writer);
 }
 
 }  // namespace
@@ -151,13 +142,12 @@ AppendOutcome TopicAdmission::append_events(const std::shared_ptr<Segment>& segm
     const Partition* const partition = table_.topics().admitted.find_relative(segment->name);
     if (const char* problem = events_problem(frames, state.role, partition))
         return {.status = Status::kInvalidArgument, .depends_on = Lsn{}, .problem = problem};
-    if (!is_large && bytes > 0 && ignores_hash(writer, partition) &&
-        (partition->spec.settings.enforces_hash || partition->spec.settings.compacts)) {
-        return {.status = Status::kInvalidArgument, .depends_on = Lsn{}, .problem = kIgnoresHash};
-    }
+    const bool is_placed = !is_large && bytes > 0 && partition != nullptr;
+    if (const char* problem = is_placed ? hash_problem(writer, partition->spec) : nullptr)
+        return {.status = Status::kInvalidArgument, .depends_on = Lsn{}, .problem = problem};
     if (const auto refused = host_.refusal()) return {*refused, Lsn{}, 0};
-    if (!is_large && bytes > 0 && ignores_hash(writer, partition) &&
-        segment->attributes.at(writer).value == kNoEventNumber && hash_warnings_.line(clock_.now())) {
+    if (is_placed && ignores_hash(writer, partition->spec) && segment->attributes.at(writer).value == kNoEventNumber &&
+        hash_warnings_.line(clock_.now())) {
         MR_LOG_WARN("a writer ignores the topic's hash, so a key may land in two partitions",
                     {"segment", segment->name}, {"writer", writer.to_string()},
                     {"advice", "replace Pravega's writer or that of Millrace 0.5 with a current one"});

@@ -6,6 +6,7 @@
 
 #include "common/model/copy.h"
 #include "common/model/segment_name.h"
+#include "segmentstore/container/hash_rule.h"
 #include "segmentstore/container/transient.h"
 #include "segmentstore/port/first_uses.h"
 #include "segmentstore/port/frame_kinds.h"
@@ -281,8 +282,10 @@ bool SegmentWriters::refuse_again(const std::shared_ptr<SessionWriter>& writer, 
     if (partition == nullptr ||
         !shared_.store->writers_refused_by_topics.contains(writer->set_up->id.to_string() + segment))
         return false;
+    const char* const ignored_hash = container::hash_problem(writer->set_up->id, partition->spec);
     const char* const why =
-        partition->spec.settings.compacts
+        ignored_hash != nullptr ? ignored_hash
+        : partition->spec.settings.compacts
             ? "the topic is compacted, and this writer has sent an event without a key. Give each event a key, through "
               "a Kafka producer or a current Millrace client"
             : "the stream is a topic, and this writer has sent bytes that are not whole events of at most 8 MiB. "
