@@ -102,8 +102,8 @@ Task<Result<std::string>> GroupAdmin::handle(rpc::Request call) {
         !Request::Place_IsValid(request.to()))
         co_return Error{ErrorCode::kInvalidArgument, "the request is not a KafkaGroupsRequest"};
     const bool lists = server::is_paged(request) || request.action() == Request::FIND_UNENDED;
-    const bool asks_partitions = request.action() == Request::FIND_ENDS || request.action() == Request::QUEUES ||
-                                 request.action() == Request::REFRESH_QUEUES;
+    const bool asks_partitions = request.action() == Request::FIND_ENDS || request.action() == Request::FIND_OLD_KEYS ||
+                                 request.action() == Request::QUEUES || request.action() == Request::REFRESH_QUEUES;
     if (!(lists || asks_partitions) || !request.scope().empty())
         MR_CO_TRY_VOID(check_user_name("scope", request.scope()));
     if (!server::is_paged(request) && request.group().size() > groups::kGroupIdBytesMax)
@@ -136,7 +136,7 @@ GroupAdmin::Answer GroupAdmin::ask_node(const ClusterMap& cluster, const Cluster
     const bool only_shows = request.action() == Request::SUBSCRIBERS || request.action() == Request::TERMS ||
                             request.action() == Request::QUEUES || request.action() == Request::LIST ||
                             request.action() == Request::DESCRIBE || request.action() == Request::LIST_TRANSACTIONS ||
-                            request.action() == Request::FIND_UNENDED;
+                            request.action() == Request::FIND_UNENDED || request.action() == Request::FIND_OLD_KEYS;
     const std::unique_ptr<rpc::Channel> channel = shared_.options.channel(node.controller);
     Result<std::string> bytes =
         co_await channel->call(std::string{proto::kKafkaGroupsMethod}, request.SerializeAsString(),

@@ -360,6 +360,7 @@ Task<Result<records::KafkaGroups>> LocalGroups::answer(GroupsRequest request) {
         co_return co_await abort_transaction({request.scope(), request.group(), true});
     if (request.action() == GroupsRequest::QUEUES || request.action() == GroupsRequest::REFRESH_QUEUES)
         co_return co_await queues_->describe(std::move(request));
+    if (request.action() == GroupsRequest::FIND_OLD_KEYS) co_return co_await queues_->find_old_keys(std::move(request));
     std::set<Orphan> orphans;
     records::KafkaGroups reply;
     if (request.action() == GroupsRequest::LIST) co_return co_await list(request.scope(), kLagLimit, orphans);

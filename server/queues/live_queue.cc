@@ -112,6 +112,7 @@ void LiveQueue::use() {
     if (std::exchange(used_until_, time + kQueueIdleAfter) > time || !is_open()) return;
     // A reset may have failed to reach this node.
     ask_at_ = time;
+    has_fresh_old_keys_ = false;
     account();
     notify();
 }
@@ -157,13 +158,18 @@ MonotonicTime LiveQueue::maintain() {
     }
     account();
     if (!is_reading_ && next_read(has_taker())) start(is_reading_, &LiveQueue::read);
+    if (!waits_for_old_keys()) {
+        has_fresh_old_keys_ = false;
+    } else if (!is_asking_old_keys_ && (!has_fresh_old_keys_ || (is_busy() && time >= old_keys_at_))) {
+        start(is_asking_old_keys_, &LiveQueue::ask_old_keys);
+    }
     if (loan_) until = std::min(until, time + kLoanCheckEvery);
     if (!is_busy())
         unlink();
     else if (may_grow_ && !is_linked() && window_->filled() >= readable_end_)
         topics::Partitions::wait(*container_, partition().name, *this);
     if (is_busy() || queue_->locked() > 0) until = std::min(until, time + kMaintenanceEvery);
-    for (const MonotonicTime next : {read_at_, top_up_at_, write_at_, held_until_, log_drops()}) {
+    for (const MonotonicTime next : {read_at_, top_up_at_, old_keys_at_, write_at_, held_until_, log_drops()}) {
         if (next > time) until = std::min(until, next);
     }
     return until;

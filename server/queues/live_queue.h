@@ -141,6 +141,11 @@ public:
     // REQUIRES: is_open().
     void describe(records::KafkaQueue& status);
 
+    // These three answer FIND_OLD_KEYS. list_old_keys() takes its keys from `room`, and returns whether it has a list.
+    void read_until(std::int64_t end);
+    bool has_read_until(std::int64_t end) const;
+    bool list_old_keys(std::int64_t end, std::size_t& room, records::KafkaGroups& reply);
+
 private:
     struct WorkerSession {
         std::uint64_t session = 0;
@@ -176,6 +181,14 @@ private:
     Task<topics::Fetched> fetch(std::int64_t offset, MemoryBudget::Grant& grant);
     Result<void> absorb(const topics::Fetched& fetched, groups::Window::Read& read);
     std::string trouble() const;
+
+    // ---- live_queue_growth.cc ----
+    // Call this after each change of order_.
+    void hold_moved_keys();
+    // Only records that must wait follow those in the window.
+    bool is_at_order_limit() const;
+    bool waits_for_old_keys() const;
+    Task<void> ask_old_keys();
 
     // ---- live_queue_dead.cc ----
     bool has_letters() const;
@@ -234,6 +247,13 @@ private:
         MonotonicTime until;  // then another record may have it
     };
     std::optional<Loan> loan_;
+
+    GrowthOrder order_{name_.topic, name_.index};
+    bool has_held_ = false;  // order_ has held a record since its last change
+    bool has_fresh_old_keys_ = false;
+    bool is_asking_old_keys_ = false;
+    MonotonicTime old_keys_at_{};
+    std::chrono::milliseconds old_keys_pause_{0};
 
     std::string letter_trouble_;
     bool is_writing_ = false;

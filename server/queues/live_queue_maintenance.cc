@@ -112,15 +112,11 @@ Failure LiveQueue::accept(const Result<ShareTerms>& terms) {
                                                           : std::min(reset->offset, view.end.number());
             report_end("reset", start);
             stored->begin(std::move(head), start);
-            if (terms->settings.is_ordered && reset->offset <= 0 &&
-                partition().first_segment.epoch() > name_.topic->partitions.front().first_segment.epoch()) {
-                MR_LOG_WARN("a queue in key order begins an added partition, so a key that moved can be at two workers",
-                            {"group", name_.scope + "/" + escaped_group_id(name_.group)}, {"topic", name_.topic->name},
-                            {"partition", name_.index});
-            }
         }
         (void)coordinator_->store_queue(key_, false);
     }
+    const bool is_new_run = order_.run() != run_of(*terms, *name_.topic) || !window_;
+    order_.follow_group(run_of(*terms, *name_.topic));
     if (!window_) {
         queue_ = stored;
         counted_dead_ = queue_->head().dead;
@@ -137,6 +133,7 @@ Failure LiveQueue::accept(const Result<ShareTerms>& terms) {
         write_at_ = {};
         start_ = 0;
     }
+    if (is_new_run) hold_moved_keys();
     return {};
 }
 
@@ -160,6 +157,9 @@ bool LiveQueue::follow_partition() {
     }
     readable_end_ = (settings().is_committed ? view.stable : view.end).number();
     may_grow_ = !view.partition->open.empty();
+    order_.follow_partition(view.partition->spec.settings.version,
+                            may_grow_ ? std::optional{view.partition->open.front().key} : std::nullopt,
+                            view.end.number());
     if (const std::int64_t start = partition().start(view.start.number());
         std::exchange(start_, start) != start || window_->filled() < start) {
         const std::int64_t first = std::max(window_->filled(), std::min(start, partition().first_offset));
@@ -214,12 +214,13 @@ void LiveQueue::catch_up(bool asks) {
     must_ask_ = must_ask_ || asks;
     wanted_end_ = topics::PartitionView{*container_, partition().name}.end.number();
     wants_key_ = !is_open() || queue_->failed() > 0;
+    has_fresh_old_keys_ = false;
     if (asks || wants_key_ || !is_current()) notify();
 }
 
 bool LiveQueue::is_current() {
     if (!is_open()) return !is_asking();
-    return !follow_partition() || (!is_reading_ && !next_read(true));
+    return !follow_partition() || (!is_reading_ && !next_read(true) && (has_fresh_old_keys_ || !waits_for_old_keys()));
 }
 
 bool LiveQueue::has_status() {
@@ -236,7 +237,8 @@ std::optional<groups::Window::Lack> LiveQueue::next_read(bool may_pay) const {
     if (const auto key = window_->lacking_key(); key && !read_failure_) lack = {*key};
     if (lack && !reads_on_first_) return lack;
     const std::int64_t filled = window_->filled();
-    if (filled >= readable_end_ || (!is_busy() && filled >= wanted_end_) || !window_->has_room()) return lack;
+    if (filled >= readable_end_ || (!is_busy() && filled >= wanted_end_) || !window_->has_room() || is_at_order_limit())
+        return lack;
     if (!window_->has_room(3) && (window_->unblocked() > 0 || now() < top_up_at_)) return lack;
     // The other windows may not have shrunk to their shares yet.
     if (window_->unblocked() > 0 && service_.window_bytes > service_.window_bytes_max()) return lack;
@@ -448,6 +450,8 @@ std::string LiveQueue::trouble() const {
         return "the groups have no memory for locks; delete unused groups, or raise kafka-memory-bytes";
     if (window_->has_too_many_failed())
         return "so many records have failed that new ones wait; mend the workers, or raise kafka-memory-bytes";
+    if (window_->unblocked() == 0 && waits_for_old_keys())
+        return "the topic has gained partitions, so records wait for older ones of their keys in other partitions";
     if (window_->unblocked() == 0 && window_->filled() < readable_end_ && !window_->may_find_more(readable_end_))
         return "the window is full of records that are locked or must wait, so later ones wait too";
     return "";

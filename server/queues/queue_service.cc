@@ -34,21 +34,11 @@ std::size_t QueueService::window_bytes_max() const {
 }
 
 Task<QueueService::Terms> QueueService::ask_terms(std::string scope, std::string group) {
-    co_return co_await on(shared_.main.executor, [&]() -> Task<Terms> {
-        Question& question = questions_[{scope, group}];
-        ++question.callers;
-        const std::uint64_t before = question.asked;
-        if (const Permits::Permit turn = co_await question.turn.take(); question.asked == before) {
-            const Permits::Permit permit = co_await asking_.take();
-            ++question.asked;
-            Result<ShareTerms> answer = stopping_queues();
-            if (!is_shut_) answer = co_await ask_share_terms(shared_, admin_, scope, group);
-            question.answer = std::make_shared<const Result<ShareTerms>>(std::move(answer));
-        }
-        Terms terms = question.answer;
-        if (--question.callers == 0) questions_.erase({scope, group});
-        co_return terms;
-    });
+    const auto put = [&]() -> Task<Result<ShareTerms>> {
+        if (is_shut_) co_return stopping_queues();
+        co_return co_await ask_share_terms(shared_, admin_, scope, group);
+    };
+    co_return co_await on(shared_.main.executor, [&] { return terms_.ask({scope, group}, put); });
 }
 
 Task<Result<TopicHandle>> QueueService::find_letter_topic(std::string scope, std::string name) {

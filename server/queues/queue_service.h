@@ -14,12 +14,14 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <tuple>
 #include <vector>
 
-#include "common/runtime/permits.h"
 #include "common/telemetry/metrics.h"
 #include "server/queues/dead_letters.h"
+#include "server/queues/growth_order.h"
 #include "server/queues/share_terms.h"
+#include "server/queues/shared_questions.h"
 
 namespace millrace::client {
 class WriterCore;
@@ -67,6 +69,10 @@ public:
 
     // The answer is to a question that was put after this call began. Callers share it.
     Task<Terms> ask_terms(std::string scope, std::string group);
+    // Likewise, from all nodes. REQUIRES: the topic has a growth.
+    Task<std::shared_ptr<const OldKeys>> ask_old_keys(std::string scope, std::string group, TopicHandle topic,
+                                                      GroupRun run);
+    Task<records::KafkaGroups> find_old_keys(records::KafkaGroupsRequest request) override;
     // Fails unless the topic exists, and takes dead letters.
     Task<Result<TopicHandle>> find_letter_topic(std::string scope, std::string name);
     // Writes to the partition with the source's number, modulo their count. Returns once all are durable. After an
@@ -94,12 +100,6 @@ public:
     std::atomic<std::uint64_t> last_session{0};
 
 private:
-    struct Question {
-        Permits turn{1};
-        std::size_t callers = 0;
-        std::uint64_t asked = 0;
-        Terms answer;
-    };
     struct Writer {
         std::shared_ptr<client::WriterCore> core;
         MonotonicTime used_at{};
@@ -112,8 +112,9 @@ private:
     GroupAdmin& admin_;
     std::vector<LiveQueues*> loops_;
     // Only the main loop uses the following members.
-    std::map<std::pair<std::string, std::string>, Question> questions_;
-    Permits asking_{64};
+    SharedQuestions<std::pair<std::string, std::string>, Result<ShareTerms>> terms_;
+    // By scope, group, the topic's id and its count of partitions.
+    SharedQuestions<std::tuple<std::string, std::string, std::uint64_t, std::size_t, GroupRun>, OldKeys> old_keys_;
     std::unique_ptr<NodeClient> client_;
     // By the topic's id and count of partitions, because a writer that meets new partitions routes by key.
     std::map<std::pair<std::uint64_t, std::size_t>, Writer> writers_;

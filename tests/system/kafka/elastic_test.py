@@ -17,7 +17,7 @@ from lib import tiers
 from lib.harness import MILLRACE, PATIENCE_S, run, wait_for
 from lib.kafka import KafkaCase, kcat
 from lib.nodes import needs_zookeeper
-from lib.raw_frames import Connection
+from lib.raw_frames import Connection, Refused
 from lib.releases import files_of_releases, split_events, unpack
 from lib.rest_client import Rest
 from lib.secure import Secrets, owner_of
@@ -288,6 +288,55 @@ class ScalingTest(ElasticCase):
             return self.cli_json("stream", "describe", "kafka/mixed")["topic"]["partitions"][1]["start_offset"] == 1
 
         wait_for(has_aged, "the retention of partition 1", pause_s=0.3)
+
+
+class KeyOrderTest(ElasticCase):
+    def write(self, begin, end):
+        self.cli("write", "kafka/jobs", "--key-field", 1, stdin=keyed_lines(begin, end))
+
+    def test_readers_and_a_queue_get_old_records_first(self):
+        self.kafka_server()
+        self.create_topic("jobs", 1)
+        self.cli("group", "create", "kafka/workers", "--stream", "jobs", "--share", "--order", "key")
+        for step, partitions in enumerate((2, 3, 3)):
+            self.write(46 * step, 46 * step + 46)
+            self.cli("stream", "update", "kafka/jobs", "--partitions", partitions)
+        for options in ((), ("--group", "readers")):
+            self.assert_each_key_in_order(self.cli("read", "kafka/jobs", "-n", 138, *options).splitlines(), 138)
+        log = Path(self.path("worked"))
+        log.touch()
+        words = ["work", "kafka/workers", "--controller", self.controller, "--parallel", "4"]
+        work = self.program("work", [MILLRACE, *words, "--", "sh", "-c", 'echo "$(cat)" >>"$0"', log])
+        work.wait_for(lambda: log.read_bytes().count(b"\n") >= 138, "all records")
+        self.assert_each_key_in_order(log.read_bytes().splitlines(), 138)
+
+    def test_a_new_topic_has_kafkas_hash_and_refuses_a_writer_that_ignores_it(self):
+        server = self.kafka_server()
+        self.create_topic("jobs", 4)
+        self.write(0, 23)
+        lines = b"".join(line.split()[0] + b":x\n" for line in keyed_lines(0, 23).splitlines())
+        kcat(self.brokers, "-P", "-t", "jobs", "-K:", "-X", "partitioner=murmur2_random", stdin=lines)
+        places = kcat(self.brokers, "-C", "-t", "jobs", "-e", "-f", "%k %p\n").splitlines()
+        self.assertEqual((len(places), len(set(places))), (46, 23))
+
+        segment = f"kafka/jobs/{self.cli_json('stream', 'describe', 'kafka/jobs')['segments'][0]['id']}.#epoch.0"
+        first, second, writer = Connection(server.segmentstore), Connection(server.segmentstore), b"\x11" * 16
+        for connection in (first, second):
+            self.addCleanup(connection.close)
+        first.set_up(segment, writer)
+        # Pravega's writers connect again after the first refusal, and show only the second.
+        for attempt in (lambda: first.append(writer, 1, b"plain"), lambda: second.set_up(segment, writer)):
+            with self.assertRaises(Refused) as refusal:
+                attempt()
+            self.assertIn(b"--hash millrace", refusal.exception.payload)
+
+        self.create_topic("cli", 2, "--hash", "millrace")
+        rest = Rest(server.http)
+        rest("createTopic", {"name": "usual", "partitions": 2}, scope="kafka")
+        rest("createTopic", {"name": "rest", "partitions": 2, "hash": "millrace"}, scope="kafka")
+        self.assertEqual(rest.send("POST", "/api/v1/topics/kafka", b'{"name":"x","partitions":1,"hash":1}').status, 400)
+        for name, wanted in (("cli", "millrace"), ("usual", "kafka"), ("rest", "millrace")):
+            self.assertEqual(self.cli_json("stream", "describe", f"kafka/{name}")["topic"]["hash"], wanted)
 
 
 if __name__ == "__main__":

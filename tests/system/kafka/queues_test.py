@@ -202,13 +202,6 @@ class HttpTest(WorkersCase):
 
 @tiers.second
 class CommandTest(WorkersCase):
-    @tiers.second
-    def test_the_command_and_the_log_warn_of_added_partitions(self) -> None:
-        self.start()
-        self.assertIn("two workers", self.done(self.attempt("stream", "update", "kafka/jobs", "--partitions", "2")).err)
-        wait_for(lambda: self.take(wait=0) or "added partition" in Path(self.node.log_path).read_text(), "the warning")
-        self.assertEqual(self.node.logged(r"two workers +(.*)")[1], "group=kafka/g_1 topic=jobs partition=1")
-
     @tiers.first
     def test_a_status_is_a_verdict_and_no_shell_sees_the_record(self) -> None:
         self.start(*LONG_LOCKS, "--set", "share.delivery.count.limit=2", partitions=3)
