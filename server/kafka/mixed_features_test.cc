@@ -93,6 +93,7 @@ private:
         std::string key;
         std::int64_t sent_ms = 0;
         Fate fate = Fate::kCommitted;
+        bool is_transactional = false;
         bool may_go = false;
         bool must_go = false;
         const Sharer* holder = nullptr;
@@ -131,7 +132,10 @@ private:
     // A value begins with its record's place in the list.
     void write(Sender* sender) {
         const auto partition = static_cast<std::int32_t>(below(partitions_));
-        const std::string key = std::to_string(partition) + "/" + std::to_string(below(6));
+        // Half of the keys move to another partition with each growth.
+        const std::int64_t kind = below(6);
+        const std::string key =
+            std::to_string(kind < 3 ? partition : partitions_ - 1 - partition) + "/" + std::to_string(kind);
         Values values;
         for (std::int64_t count = 1 + below(3); count > 0; --count)
             values.emplace_back(std::to_string(list_.size() + values.size())).resize(kValueBytes, '.');
@@ -152,7 +156,8 @@ private:
         note(request.transactional_id.value_or("-") + " writes " + key + " at " + std::to_string(done.base_offset));
         for (std::int64_t i = 0; i < std::ssize(values); ++i) {
             if (sender != nullptr) sender->open.push_back(list_.size());
-            list_.push_back({partition, done.base_offset + i, key, sent_ms, sender ? Fate::kOpen : Fate::kCommitted});
+            list_.push_back({partition, done.base_offset + i, key, sent_ms, sender ? Fate::kOpen : Fate::kCommitted,
+                             sender != nullptr});
         }
     }
     void transact() {
@@ -359,6 +364,7 @@ private:
                                 {{"server", 9090}},
                                 {.connect = 10s, .retry = 0s}};
         std::multiset<std::size_t> seen;
+        std::map<std::string, std::size_t> newest;  // by key
         const auto read = [&]() -> Task<Result<void>> {
             MR_CO_TRY(const auto reader, co_await client::ReaderCore::open(core, {"kafka", "t"}, {}));
             client::Consumer consumer{reader->handover(), reader->start_position(), [reader] { reader->resume(); }};
@@ -367,7 +373,11 @@ private:
                 const auto next = consumer.poll();
                 if (!next) co_await reader->wait_arrived(until);
                 if (next && !*next) outcome = next->error();
-                if (next && *next) seen.insert(std::stoul(std::string{as_text((*next)->event.payload)}));
+                if (!next || !*next) continue;
+                const std::size_t place = *seen.insert(std::stoul(std::string{as_text((*next)->event.payload)}));
+                // A transaction's records come at its commit.
+                if (const Entry& one = list_.at(place); !one.is_transactional)
+                    EXPECT_LE(std::exchange(newest[one.key], place), place) << one.key << " at " << one.offset;
             }
             co_await reader->stop();
             co_return outcome;

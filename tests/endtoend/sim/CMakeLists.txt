@@ -26,7 +26,7 @@ millrace_test(sim_controllers SOURCES controllers_test.cc late_creation_test.cc
 millrace_test(sim_tables SOURCES table_test.cc USES sim_cluster sim telemetry LABELS sim SANITIZER none SECOND *Mutants.*)
 millrace_test(sim_moves SOURCES moves_test.cc zones_test.cc USES sim_cluster sim telemetry LABELS sim SANITIZER none)
 millrace_test(sim_kafka
-  SOURCES kafka_caller.cc kafka_checkers.cc kafka_clients.cc kafka_copier.cc kafka_copy_checker.cc kafka_member.cc
-    kafka_pipeline.cc kafka_pipeline_test.cc kafka_stage.cc kafka_test.cc kafka_workload.cc
+  SOURCES kafka_caller.cc kafka_checkers.cc kafka_clients.cc kafka_copier.cc kafka_copy_checker.cc
+    kafka_growth_test.cc kafka_member.cc kafka_pipeline.cc kafka_pipeline_test.cc kafka_stage.cc kafka_test.cc kafka_workload.cc
   USES kafka_testing sim_cluster sim telemetry LABELS sim SANITIZER none OPTIMIZED
   SECOND *Mutants.* SimKafkaRun.*)
