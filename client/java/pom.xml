@@ -87,6 +87,10 @@
                   <file file="${project.basedir}/../../proto/records/bookmarks.proto"/>
                   <footer>option java_package = "io.millrace.proto"; option java_outer_classname = "Marks";</footer>
                 </concat>
+                <concat destfile="${project.build.directory}/proto/histories.proto" overwrite="false">
+                  <file file="${project.basedir}/../../proto/records/histories.proto"/>
+                  <footer>option java_package = "io.millrace.proto"; option java_outer_classname = "Past";</footer>
+                </concat>
                 <concat destfile="${project.build.directory}/proto/topic_calls.proto" overwrite="false">
                   <file file="${project.basedir}/../../proto/records/topic_calls.proto"/>
                   <footer>option java_package = "io.millrace.proto"; option java_outer_classname = "TopicCalls";</footer>

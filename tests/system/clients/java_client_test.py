@@ -333,7 +333,6 @@ class StandaloneTest(SecureCase):
         transactions = ("transactions", "concurrentTransactions")
         positions = ("positions", "stalePositions", "partialPosition")
         self.run_cases("administration", *positions, "segmentReader", *transactions, "backPressure")
-        self.assertEqual(self.java.log.read_text().count("lacks a segment"), 1)
 
     @tiers.second
     def test_edges(self):

@@ -22,6 +22,22 @@ class SavepointTest(FlinkCase):
         self.write_through_scales(lines, 5)
         lines.check(job)
 
+    def test_a_savepoint_beyond_the_copies_is_refused_after_they_have_grown(self):
+        lines = self.lines()
+        source, target = lines.controller, self.server().controller
+        lines.write(100)
+        lines.controller = target
+        lines.cli("mirror", "--from", source, "--streams", f"{lines.scope}/*", "--finish")
+        lines.controller = source
+        lines.write(100)
+        job = self.start(lines)
+        lines.check(job)
+        savepoint = job.savepoint(stop=True)
+
+        lines.controller = lines.options["controller"] = target
+        lines.write(1000)
+        self.assertRegex(self.start(lines, {RESTORE: savepoint}).failure(), "earlier history")
+
 
 if __name__ == "__main__":
     unittest.main()

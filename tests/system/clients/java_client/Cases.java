@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 package millrace.driver;
 
+import io.millrace.Checkpoint;
 import io.millrace.Event;
 import io.millrace.EventReader;
 import io.millrace.EventWriter;
+import io.millrace.GroupConfig;
+import io.millrace.GroupName;
 import io.millrace.KeyRange;
 import io.millrace.MillraceClient;
 import io.millrace.MillraceException;
@@ -256,7 +259,34 @@ final class Cases {
 
     void partialPosition() {
         streams.create(stream, StreamConfig.of(2));
-        client.reader(Position.parse(stream + ":0.0@0")).close();
+        Position head = streams.head(stream);
+        Position partial = Position.parse(stream + ":0.0@0");
+        try (EventWriter writer = client.writer(stream)) {
+            writer.write("k2", bytes("unread"));
+        }
+        streams.scale(stream, List.copyOf(head.offsets().keySet()), split(0, 1, 1));
+        GroupName group = new GroupName(stream.scope(), stream.stream());
+        refused(Code.INVALID_ARGUMENT, () -> client.reader(partial));
+        refused(Code.INVALID_ARGUMENT, () -> client.reader(head, partial));
+        refused(Code.INVALID_ARGUMENT, () -> streams.truncate(partial));
+        refused(Code.INVALID_ARGUMENT, () -> client.segments().at(partial));
+        refused(
+                Code.INVALID_ARGUMENT,
+                () -> client.groups().create(group, GroupConfig.of(stream).from(partial)));
+        equal(Position.parse(stream + ":0.0@0,0.1@14"), client.segments().positionOf(stream, partial.offsets(), null));
+
+        Position foreign = new Position(stream, head.offsets(), ~head.history());
+        refused(Code.FAILED_PRECONDITION, () -> client.reader(foreign));
+        refused(
+                Code.FAILED_PRECONDITION,
+                () -> client.groups().create(group, GroupConfig.of(stream).from(foreign)));
+        try (SegmentReader reader = client.segmentReader(stream)) {
+            reader.add(List.of(new SegmentSpan(new SegmentId(1), 0, 14)), span -> foreign.history());
+            refused(Code.FAILED_PRECONDITION, () -> reader.poll(Driver.PATIENCE));
+        }
+        client.groups().create(group, GroupConfig.of(stream));
+        byte[] saved = client.groups().checkpoint(group, "c", Driver.PATIENCE).toBytes();
+        equal(head.toString(), Checkpoint.fromBytes(saved).positions().get(0).toString());
     }
 
     void stalePositions() {

@@ -34,7 +34,7 @@ public final class Bookmark {
         Marks.BookmarkReply reply = calls.open(request());
         if (!BookmarkCalls.isOk(reply)) throw BookmarkCalls.refusal(reply, "cannot open bookmark " + name);
         version = reply.getVersion();
-        positions = BookmarkCalls.positions(reply.getPositionsList());
+        positions = calls.completePositions(reply.getPositionsList());
     }
 
     /** Returns the positions of the last commit, one for each stream. A new bookmark has none. */

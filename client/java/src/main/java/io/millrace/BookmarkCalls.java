@@ -5,6 +5,7 @@ import com.google.protobuf.MessageLite;
 import com.google.protobuf.Parser;
 import io.millrace.MillraceException.Code;
 import io.millrace.proto.Marks;
+import java.util.ArrayList;
 import java.util.Collection;
 import java.util.HashMap;
 import java.util.List;
@@ -31,6 +32,15 @@ final class BookmarkCalls {
         return messages.stream().map(BookmarkCalls::position).toList();
     }
 
+    /** A client that does not know the field "history" may omit finished segments. */
+    List<Position> completePositions(List<Marks.BookmarkPosition> messages) {
+        List<Position> all = new ArrayList<>();
+        for (Marks.BookmarkPosition one : messages) {
+            all.add(one.hasHistory() ? position(one) : new Positions(core).completeStored(position(one), Map.of()));
+        }
+        return List.copyOf(all);
+    }
+
     /** Flushes the transactions, which take no more events, and returns the request that commits them. */
     static Marks.BookmarkRequest prepare(
             Marks.BookmarkRequest.Builder request, List<Transaction> transactions, Collection<Position> positions) {
@@ -38,6 +48,7 @@ final class BookmarkCalls {
             request.addPositions(Marks.BookmarkPosition.newBuilder()
                     .setScope(position.stream().scope())
                     .setStream(position.stream().stream())
+                    .setHistory(position.history())
                     .addAllSegments(position.offsets().keySet().stream()
                             .map(SegmentId::value)
                             .toList())
@@ -99,6 +110,6 @@ final class BookmarkCalls {
         for (int i = 0; i < message.getSegmentsCount(); ++i) {
             offsets.put(new SegmentId(message.getSegments(i)), message.getOffsets(i));
         }
-        return new Position(new StreamName(message.getScope(), message.getStream()), offsets);
+        return new Position(new StreamName(message.getScope(), message.getStream()), offsets, message.getHistory());
     }
 }

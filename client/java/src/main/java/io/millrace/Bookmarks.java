@@ -38,7 +38,7 @@ public final class Bookmarks {
 
     /** Returns a bookmark's positions, and fences nobody. Throws NOT_FOUND if it does not exist. */
     public List<Position> positions(BookmarkName name) {
-        return BookmarkCalls.positions(calls.call(
+        return calls.completePositions(calls.call(
                         "describeBookmark",
                         BookmarkCalls.request(name.scope(), name.bookmark()).build(),
                         Marks.Bookmark.parser(),

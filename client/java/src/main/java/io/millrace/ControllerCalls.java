@@ -41,6 +41,11 @@ final class ControllerCalls {
                 reply -> reply);
     }
 
+    CompletableFuture<Histories> histories(StreamName stream, Controllers.Patience patience) {
+        return controllers.call(
+                "getStreamConfiguration", Histories.request(stream), Pb.StreamConfig.parser(), patience, Histories::of);
+    }
+
     CompletableFuture<TopicKeys> topic(StreamName stream, Controllers.Patience patience) {
         return controllers.call(
                 "getStreamConfiguration", Messages.stream(stream), Pb.StreamConfig.parser(), patience, TopicKeys::of);

@@ -11,7 +11,6 @@ import java.util.NavigableMap;
 import java.util.TreeMap;
 import java.util.concurrent.atomic.AtomicBoolean;
 import org.jspecify.annotations.Nullable;
-import org.slf4j.LoggerFactory;
 
 /**
  * Reads all segments of a stream as one sequence. Events with the same key arrive in the order in which they were
@@ -27,11 +26,14 @@ public final class EventReader implements AutoCloseable {
     private final AtomicBoolean inUse = new AtomicBoolean();
     private SegmentReader.@Nullable Events events;
     private boolean streamWasReplaced;
+    private int history;
+    private @Nullable MillraceException misfit;
 
     EventReader(Core core, Position from, boolean checked, @Nullable Position until) {
         Positions positions = new Positions(core);
         stream = from.stream();
         this.until = until;
+        history = checked ? from.history() : positions.histories(stream).current();
         // All events of a stream that was created again are unread.
         streamWasReplaced = !checked && !positions.isOfThisStream(from);
         Position start = streamWasReplaced ? core.loop.await(() -> core.calls.positionAt(stream, 0)) : from;
@@ -45,8 +47,8 @@ public final class EventReader implements AutoCloseable {
             Map<SegmentId, KeyRange> keys = positions.keysOf(start);
             first.removeIf(id -> !isWanted(new Segment(id, keys.get(id))));
         }
-        if (!checked) warnOfGaps(core, start);
-        if (until != null) warnOfGaps(core, until);
+        if (!checked && !streamWasReplaced) positions.checkComplete(start);
+        if (until != null) positions.checkComplete(until);
         graph = new SegmentGraph(first);
         segments = new SegmentReader(core, stream);
         begin(first);
@@ -78,7 +80,7 @@ public final class EventReader implements AutoCloseable {
         enter();
         try {
             if (events != null) offsets.put(events.segment(), events.offset());
-            return new Position(stream, offsets);
+            return new Position(stream, offsets, history);
         } finally {
             inUse.setRelease(false);
         }
@@ -96,13 +98,16 @@ public final class EventReader implements AutoCloseable {
                         + " group");
     }
 
-    private void warnOfGaps(Core core, Position position) {
+    /** One segment has gone on in a new history, so the position must fit that in all of them. */
+    private void followHistory() {
+        if (segments.history() == 0 || segments.history() == history) return;
         try {
-            Frontier.find(core, stream, position.offsets(), Map.of());
+            history = segments.histories()
+                    .follow(new Position(stream, offsets, history))
+                    .history();
         } catch (MillraceException failure) {
-            if (failure.code() == Code.INTERRUPTED) throw failure;
-            if (failure.code() != Code.INVALID_ARGUMENT) return;
-            LoggerFactory.getLogger(EventReader.class).warn("a position lacks a segment of stream {}", stream);
+            misfit = failure;
+            throw failure;
         }
     }
 
@@ -111,6 +116,7 @@ public final class EventReader implements AutoCloseable {
     }
 
     private @Nullable Event await(Duration timeout) {
+        if (misfit != null) throw misfit;
         if (streamWasReplaced) {
             streamWasReplaced = false;
             throw new MillraceException(
@@ -121,6 +127,7 @@ public final class EventReader implements AutoCloseable {
         long begin = System.nanoTime();
         while (!graph.isFinished()) {
             SegmentReader.Item item = segments.poll(timeout.minusNanos(System.nanoTime() - begin));
+            if (item != null) followHistory();
             if (item instanceof SegmentReader.Events run) {
                 events = run;
                 return run.next();
@@ -142,9 +149,10 @@ public final class EventReader implements AutoCloseable {
     }
 
     private void begin(List<SegmentId> ids) {
-        segments.add(ids.stream()
+        List<SegmentSpan> spans = ids.stream()
                 .map(id -> new SegmentSpan(id, offsets.get(id), Math.max(offsets.get(id), endOf(id))))
-                .toList());
+                .toList();
+        segments.add(spans, span -> history);
     }
 
     /** A position may name a finished segment. The reader must reach the seal of that one, to learn its successors. */

@@ -3,6 +3,7 @@ package io.millrace;
 
 import io.millrace.MillraceException.Code;
 import java.util.ArrayList;
+import java.util.Collection;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -13,8 +14,9 @@ import java.util.TreeSet;
 import java.util.function.BiPredicate;
 
 /**
- * Restores what a position or checkpoint omits. Both name only the segments being read, so they have a gap in the key
- * space where a merged segment waits for its last predecessor, or where the group has reached its end.
+ * Restores what a group's state omits. It names only the segments being read, so it has a gap in the key space where a
+ * merged segment waits for its last predecessor, or where the group has reached its end. A position must name the
+ * finished segments there (docs/formats/positions.md).
  */
 final class Frontier {
     /** No two overlap, and no offset is negative. */
@@ -74,6 +76,41 @@ final class Frontier {
             throw MillraceException.invalid("the position does not cover all keys of stream " + stream);
         }
         return found;
+    }
+
+    /** Adds the finished segments that the offsets omit, each at its end. Blocks, and throws like {@link #find}. */
+    static Map<SegmentId, Long> complete(
+            Core core, StreamName stream, Map<SegmentId, Long> offsets, Map<SegmentId, Long> until) {
+        NavigableMap<SegmentId, Long> whole = new TreeMap<>(offsets);
+        Frontier named = new Frontier(core, stream);
+        whole.descendingKeySet().forEach(id -> named.gaps.cover(named.rangeOf(id)));
+        return named.hasGaps() ? find(core, stream, offsets, until).addFinished(whole) : whole;
+    }
+
+    /** Returns the offsets of this frontier's position. Blocks. */
+    Map<SegmentId, Long> offsets() {
+        return addFinished(new TreeMap<>());
+    }
+
+    private Map<SegmentId, Long> addFinished(NavigableMap<SegmentId, Long> whole) {
+        active.forEach(whole::putIfAbsent);
+        Frontier head = null;
+        for (SegmentId id : new TreeSet<>(finished).descendingSet()) {
+            KeyRange keys = rangeOf(id);
+            // A successor that has begun shows that the segment is finished.
+            if (sharesKeys(whole.tailMap(id, true).keySet(), keys)) continue;
+            if (head == null) {
+                Position first = core.loop.await(() -> core.calls.positionAt(stream, 0));
+                head = find(core, stream, first.offsets(), Map.of());
+            }
+            // A segment before the head has no events left, and a reader would report them as lost.
+            if (head.sharesKeys(head.cut().headMap(id, true).keySet(), keys)) whole.put(id, lengthOf(id));
+        }
+        return whole;
+    }
+
+    private boolean sharesKeys(Collection<SegmentId> ids, KeyRange keys) {
+        return ids.stream().map(ranges::get).anyMatch(keys::overlaps);
     }
 
     /** Returns the controller's stream cut, in which a negative offset marks a waiting segment. */

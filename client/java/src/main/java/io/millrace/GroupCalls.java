@@ -107,7 +107,9 @@ final class GroupCalls {
             try {
                 // The end of a new stream that is sealed already would release events that the group has not read.
                 if (!finished.wasReplaced(this, stream)) {
-                    release(group, settings, stream, GroupSegment.cutOf(offsets, stream));
+                    // The checkpoint names finished segments, and a reset to it would report their deletion as a loss.
+                    Frontier frontier = frontier(settings, stream, GroupSegment.cutOf(offsets, stream));
+                    release(group, settings, stream, frontier.offsets());
                 }
             } catch (MillraceException failure) {
                 if (!isAboutTheStream(failure)) throw failure;

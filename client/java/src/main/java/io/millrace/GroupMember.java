@@ -43,8 +43,8 @@ final class GroupMember implements Core.Drain {
     private boolean stale = true;
 
     /** The log has named these readers. */
-
     private boolean inside;
+
     private boolean farewellSent;
     private int conflicts;
     private long heartbeatAt;
@@ -226,6 +226,7 @@ final class GroupMember implements Core.Drain {
     private void round() {
         if (stale) replica.refresh();
         stale = false;
+        if (!joined.isDone() && conflicts == 0) new GroupHistory(core, replica).check();
         long startedNanos = System.nanoTime();
         long startedUnixMillis = System.currentTimeMillis();
         long started = now();

@@ -44,6 +44,7 @@ public final class Groups {
 
     /** Creates a group. Returns false if it exists already, with whatever configuration. */
     public boolean create(GroupName group, GroupConfig config) {
+        checkPositions(config);
         GroupSettings wanted = checked(GroupSettings.DEFAULT.with(config)).as(UUID.randomUUID(), 0);
         boolean created = calls.create(group, wanted).id().equals(wanted.id());
         // Pravega's readers expect the first state to exist.
@@ -85,7 +86,9 @@ public final class Groups {
 
     /** Returns the group's readers, position and backlog. */
     public Description describe(GroupName group) {
-        GroupState state = stateOf(group);
+        GroupReplica replica = snapshotOf(group);
+        GroupState state = replica.state();
+        GroupHistory history = new GroupHistory(core, replica);
         if (!state.future.isEmpty()) state.dropPredecessors(calls.finishedBeforeStart(state.settings));
         Map<String, Integer> readers = new TreeMap<>();
         state.assigned.forEach((reader, held) -> readers.put(reader, held.size()));
@@ -98,7 +101,7 @@ public final class Groups {
             Map<SegmentId, Long> end = until.isEmpty()
                     ? until
                     : Frontier.find(core, stream, until, Map.of()).cut();
-            places.add(new Position(stream, one.getValue().active));
+            places.add(new Position(stream, one.getValue().offsets(), history.in(stream)));
             unread += new Segments(core)
                     .bytesBetween(stream, GroupCalls.numbered(one.getValue().cut()), GroupCalls.numbered(end));
         }
@@ -114,6 +117,7 @@ public final class Groups {
     public void removeReader(GroupName group, String reader) {
         try (GroupReplica replica = new GroupReplica(calls, group)) {
             replica.refresh();
+            new GroupHistory(core, replica).check();
             replica.write(state -> {
                 if (!state.assigned.containsKey(reader)) {
                     throw new MillraceException(Code.NOT_FOUND, "reader group " + group + " has no reader " + reader);
@@ -135,11 +139,14 @@ public final class Groups {
     public Checkpoint checkpoint(GroupName group, String name, Duration timeout) {
         StreamName.checkForUser("checkpoint", name);
         GroupState state;
+        GroupHistory history;
         try (GroupReplica replica = new GroupReplica(calls, group)) {
             replica.refresh();
+            new GroupHistory(core, replica).check();
             replica.write(now -> planCheckpoint(now, name));
             awaitCheckpoint(replica, name, timeout);
             state = replica.state();
+            history = new GroupHistory(core, replica);
         }
         Map<GroupSegment, Long> offsets = state.checkpointOffsets.get(name);
         if (offsets == null) {
@@ -149,27 +156,31 @@ public final class Groups {
         if (state.settings.releasesAtCheckpoints()) {
             calls.publish(group, state.settings, offsets, FinishedStreams.of(state));
         }
-        return toCheckpoint(name, state, offsets);
+        return toCheckpoint(name, state, offsets, history);
     }
 
     /** Returns the newest complete checkpoint since the last reset. Throws FAILED_PRECONDITION if there is none. */
     public Checkpoint lastCheckpoint(GroupName group) {
-        GroupState state = stateOf(group);
+        GroupReplica replica = snapshotOf(group);
+        GroupState state = replica.state();
+        GroupHistory history = new GroupHistory(core, replica);
         // The state's last checkpoint misses one that had no reader to wait for.
         for (int i = state.checkpoints.size() - 1; i >= 0; --i) {
             String name = state.checkpoints.get(i);
             if (GroupState.isSilent(name) || state.missing.containsKey(name)) continue;
             if (state.checkpointOffsets.containsKey(name)) {
-                return toCheckpoint(name, state, state.checkpointOffsets.get(name));
+                return toCheckpoint(name, state, state.checkpointOffsets.get(name), history);
             }
         }
-        if (!state.lastCheckpoint.isEmpty()) return toCheckpoint("", state, state.lastCheckpoint);
+        if (!state.lastCheckpoint.isEmpty()) return toCheckpoint("", state, state.lastCheckpoint, history);
         throw refusal("reader group " + group + " has no checkpoint since its creation or last reset");
     }
 
     /** Replaces the configuration, and restarts every stream at its start. Running readers rejoin. */
     public void reset(GroupName group, GroupConfig config) {
-        restart(group, calls.fetch(group).with(config));
+        GroupSettings stored = calls.fetch(group);
+        checkPositions(config);
+        restart(group, stored.with(config));
     }
 
     /**
@@ -195,6 +206,9 @@ public final class Groups {
         if (replaced.size() == starts.size()) replaced.clear();
         starts.replaceAll((stream, cut) -> {
             if (replaced.contains(stream)) return Map.of();
+            if (checkpoint.histories.containsKey(stream)) {
+                checkPosition(new Position(stream, cut, checkpoint.histories.get(stream)));
+            }
             try {
                 // Pravega's client omits a stream that the group has read to its end.
                 return cut.isEmpty() ? calls.frontier(stored, stream, cut).active : cut;
@@ -229,7 +243,7 @@ public final class Groups {
         if (!settings.from().containsKey(position.stream())) {
             throw MillraceException.invalid("reader group " + group + " does not read stream " + position.stream());
         }
-        positions.check(position.stream(), position);
+        checkPosition(position);
         calls.release(group, settings, position.stream(), position.offsets());
     }
 
@@ -238,16 +252,34 @@ public final class Groups {
     }
 
     private GroupState stateOf(GroupName group) {
+        return snapshotOf(group).state();
+    }
+
+    /** The result is closed. */
+    private GroupReplica snapshotOf(GroupName group) {
         try (GroupReplica replica = new GroupReplica(calls, group)) {
             replica.refresh();
-            return replica.state();
+            return replica;
         }
+    }
+
+    private void checkPositions(GroupConfig config) {
+        for (GroupConfig.Source source : config.sources()) {
+            if (source.until() != null) checkPosition(source.until());
+            if (source.from() != null) checkPosition(source.from());
+        }
+    }
+
+    private void checkPosition(Position position) {
+        positions.check(position.stream(), position);
+        positions.checkComplete(position);
     }
 
     private @Nullable Position boundOf(GroupSettings settings, StreamName stream, Map<SegmentId, Long> cut) {
         if (cut.isEmpty()) return null;
-        return new Position(
+        Position stored = new Position(
                 stream, Collections.min(cut.values()) < 0 ? calls.frontier(settings, stream, cut).active : cut);
+        return positions.completeStored(stored, settings.endOf(stream));
     }
 
     /** Checks that a group can start with these settings, and returns them as the controller should store them. */
@@ -349,10 +381,16 @@ public final class Groups {
         return found;
     }
 
-    private Checkpoint toCheckpoint(String name, GroupState state, Map<GroupSegment, Long> offsets) {
+    private Checkpoint toCheckpoint(
+            String name, GroupState state, Map<GroupSegment, Long> offsets, GroupHistory history) {
         Map<StreamName, Map<SegmentId, Long>> cuts = GroupSettings.byStream();
-        frontiers(state, offsets).forEach((stream, frontier) -> cuts.put(stream, frontier.active));
-        if (!cuts.isEmpty()) return new Checkpoint(name, cuts);
+        Map<StreamName, Integer> histories = GroupSettings.byStream();
+        frontiers(state, offsets).forEach((stream, frontier) -> {
+            cuts.put(stream, frontier.offsets());
+            histories.put(stream, history.in(stream));
+        });
+        histories.values().removeIf(id -> id == 0);
+        if (!cuts.isEmpty()) return new Checkpoint(name, cuts, histories);
         throw new MillraceException(Code.NOT_FOUND, "the group has no position, because all its streams were deleted");
     }
 

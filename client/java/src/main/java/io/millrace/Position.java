@@ -1,19 +1,30 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.millrace;
 
+import java.nio.charset.StandardCharsets;
 import java.util.Collections;
 import java.util.HashMap;
+import java.util.HexFormat;
 import java.util.Map;
+import java.util.Objects;
 import java.util.StringJoiner;
 import java.util.TreeMap;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
+import java.util.zip.CRC32C;
+import org.jspecify.annotations.Nullable;
 
 /**
  * A place in a stream: the next byte to read in each listed segment. Earlier segments count as read, and later ones as
  * unread. A position stays valid through scaling and truncation. Its text is the same in C++ and on the command line.
+ *
+ * <p>Calls refuse a position with INVALID_ARGUMENT if it omits some keys. They refuse it with FAILED_PRECONDITION if it
+ * comes from another server, or lies behind events that a restore, a recovery or a failover has lost.
+ *
+ * @param history the stream's history when the position was taken, or 0; {@link #equals} ignores it
  */
-public record Position(StreamName stream, Map<SegmentId, Long> offsets) {
+public record Position(StreamName stream, Map<SegmentId, Long> offsets, int history) {
+    private static final Pattern SUFFIX = Pattern.compile("~([0-9a-f]{8})[0-9a-f]{4}");
     private static final Pattern ENTRY = Pattern.compile("(\\d+)\\.(\\d+)@(\\d+)");
 
     /** Copies the offsets. There must be at least one, and none may be negative. */
@@ -24,12 +35,19 @@ public record Position(StreamName stream, Map<SegmentId, Long> offsets) {
         }
     }
 
+    /** Makes a position without a history. */
+    public Position(StreamName stream, Map<SegmentId, Long> offsets) {
+        this(stream, offsets, 0);
+    }
+
     /** Parses the text that {@link #toString} returns. */
     public static Position parse(String text) {
         int colon = text.indexOf(':');
         if (colon < 0) throw malformed(text, "there is no ':' after the stream's name");
         Map<SegmentId, Long> offsets = new HashMap<>();
-        for (String entry : text.substring(colon + 1).split(",", -1)) {
+        int tilde = text.indexOf('~', colon);
+        int end = tilde < 0 ? text.length() : tilde;
+        for (String entry : text.substring(colon + 1, end).split(",", -1)) {
             Matcher parts = ENTRY.matcher(entry);
             if (!parts.matches()) throw malformed(text, "write segments as EPOCH.NUMBER@OFFSET, with commas");
             try {
@@ -41,7 +59,12 @@ public record Position(StreamName stream, Map<SegmentId, Long> offsets) {
                 throw malformed(text, "a number is too large");
             }
         }
-        return new Position(StreamName.parse(text.substring(0, colon)), offsets);
+        Matcher suffix = SUFFIX.matcher(text.substring(end));
+        int history = suffix.matches() ? HexFormat.fromHexDigits(suffix.group(1)) : 0;
+        Position position = new Position(StreamName.parse(text.substring(0, colon)), offsets, history);
+        if (position.toString().endsWith(text.substring(end))) return position;
+        throw MillraceException.invalid("'" + MillraceException.shown(text) + "' is not a position: it was changed or"
+                + " cut short. If you have edited it on purpose, remove the '~' and all that follows");
     }
 
     private static MillraceException malformed(String text, String why) {
@@ -49,11 +72,29 @@ public record Position(StreamName stream, Map<SegmentId, Long> offsets) {
                 + "; it looks like scope/stream:0.0@1234,0.1@5678");
     }
 
-    /** Returns one line: {@code scope/stream:EPOCH.NUMBER@OFFSET,...}. */
+    Position in(int otherHistory) {
+        return new Position(stream, offsets, otherHistory);
+    }
+
+    @Override
+    public boolean equals(@Nullable Object other) {
+        return other instanceof Position that && stream.equals(that.stream) && offsets.equals(that.offsets);
+    }
+
+    @Override
+    public int hashCode() {
+        return Objects.hash(stream, offsets);
+    }
+
+    /** Returns one line: {@code scope/stream:EPOCH.NUMBER@OFFSET,...~HISTORY}. */
     @Override
     public String toString() {
-        StringJoiner text = new StringJoiner(",", stream + ":", "");
-        offsets.forEach((segment, offset) -> text.add(segment + "@" + offset));
-        return text.toString();
+        StringJoiner places = new StringJoiner(",");
+        offsets.forEach((segment, offset) -> places.add(segment + "@" + offset));
+        if (history == 0) return stream + ":" + places;
+        String checked = places + "~" + HexFormat.of().toHexDigits(history);
+        CRC32C check = new CRC32C();
+        check.update(checked.getBytes(StandardCharsets.US_ASCII));
+        return stream + ":" + checked + HexFormat.of().toHexDigits((short) check.getValue());
     }
 }

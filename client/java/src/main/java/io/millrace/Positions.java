@@ -59,11 +59,51 @@ final class Positions {
         if (!isOfThisStream(position)) throw misfit("belongs to an earlier stream " + stream + ", which was deleted");
     }
 
+    Histories histories(StreamName stream) {
+        return core.loop.await(() -> core.calls.histories(stream, core.controllers.normally));
+    }
+
+    /** Throws INVALID_ARGUMENT, with the text that would work, if the position omits some keys. */
+    void checkComplete(Position position) {
+        StreamName stream = position.stream();
+        Map<SegmentId, Long> whole;
+        try {
+            whole = Frontier.complete(core, stream, position.offsets(), Map.of());
+        } catch (MillraceException failure) {
+            // The server has dropped the position's epochs, so it lies before the head, and a reader reports that.
+            if (failure.code() == Code.NOT_FOUND) return;
+            if (failure.code() != Code.INVALID_ARGUMENT) throw failure;
+            Position tail = new Streams(core, new Segments(core)).tail(stream);
+            whole = Frontier.complete(core, stream, position.offsets(), tail.offsets());
+        }
+        if (whole.size() == position.offsets().size()) return;
+        throw MillraceException.invalid("the position does not cover all keys of stream " + stream
+                + ". If it should lie behind all present events of the other keys, use "
+                + new Position(stream, whole, position.history()));
+    }
+
+    /** For a stored position in which an omission means "read". It stays as it is if it does not fit its stream. */
+    Position completeStored(Position position, Map<SegmentId, Long> until) {
+        try {
+            StreamName stream = position.stream();
+            return new Position(stream, Frontier.complete(core, stream, position.offsets(), until), position.history());
+        } catch (MillraceException failure) {
+            if (GroupCalls.isAboutTheStream(failure) || failure.code() == Code.PERMISSION_DENIED) return position;
+            throw failure;
+        }
+    }
+
     /** Returns false for a position of a deleted stream with the same name. Throws for one that fits no stream. */
     boolean isOfThisStream(Position position) {
         StreamName stream = position.stream();
-        core.loop.await(() -> core.calls.config(stream));
+        Histories histories = histories(stream);
         List<SegmentId> ids = List.copyOf(position.offsets().keySet());
+        try {
+            histories.follow(position);
+        } catch (MillraceException misfit) {
+            if (ids.get(0).number() < firstNumberOf(stream)) return false;
+            throw misfit;
+        }
         List<Boolean> exists = core.loop.awaitEach(
                 ids, id -> checkPlace(stream, id, position.offsets().get(id)));
         List<SegmentId> gone = IntStream.range(0, ids.size())
@@ -71,12 +111,7 @@ final class Positions {
                 .mapToObj(ids::get)
                 .toList();
         if (gone.isEmpty()) return true;
-        // A stream that is created again continues the segment numbers of the earlier one.
-        int firstNumber =
-                core.loop.await(() -> ControllerCalls.ifFound(core.calls.epoch(stream, 0))).orElse(List.of()).stream()
-                        .mapToInt(segment -> segment.id().number())
-                        .min()
-                        .orElse(0);
+        int firstNumber = firstNumberOf(stream);
         if (gone.stream().anyMatch(id -> id.number() < firstNumber)) return false;
         // The controller remembers truncated segments.
         core.loop.awaitEach(
@@ -84,6 +119,14 @@ final class Positions {
                 id -> ControllerCalls.ifFound(core.calls.successors(stream, id, core.controllers.normally))
                         .thenApply(found -> found.orElseThrow(() -> unknownSegment(stream, id))));
         return true;
+    }
+
+    /** A stream that is created again continues the segment numbers of the earlier one. */
+    private int firstNumberOf(StreamName stream) {
+        return core.loop.await(() -> ControllerCalls.ifFound(core.calls.epoch(stream, 0))).orElse(List.of()).stream()
+                .mapToInt(segment -> segment.id().number())
+                .min()
+                .orElse(0);
     }
 
     NavigableMap<SegmentId, KeyRange> keysOf(Position position) {
@@ -110,6 +153,7 @@ final class Positions {
     Map<Long, Long> cutOf(StreamName stream, Position position) {
         check(stream, position);
         NavigableMap<SegmentId, KeyRange> keys = keysOf(position);
+        checkComplete(position);
         Map<Long, Long> cut = new HashMap<>();
         List<Segment> reading = new ArrayList<>();
         keys.forEach((id, range) -> {

@@ -3,10 +3,13 @@ package io.millrace;
 
 import io.millrace.MillraceException.Code;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Consumer;
+import java.util.function.LongFunction;
+import org.jspecify.annotations.Nullable;
 
 /** Reads one span of a segment in order, and retries until its store answers. */
 final class SegmentFetcher {
@@ -36,6 +39,13 @@ final class SegmentFetcher {
     private long linksEnded;
     private boolean storeWasAway;
 
+    /** The histories to whose current one the bytes belong. Null until the first check, or without {@link #follow}. */
+    @Nullable
+    Histories histories;
+
+    private @Nullable LongFunction<CompletableFuture<Histories>> historiesAfter;
+    private int history;
+
     /** Any thread. */
     SegmentFetcher(Core core, StoreCalls stores, AtomicBoolean connected, StreamName stream, SegmentSpan span) {
         this.core = core;
@@ -45,6 +55,15 @@ final class SegmentFetcher {
         name = stream.nameOf(span.segment());
         retry = core.segmentRetry(connected);
         offset = span.begin();
+    }
+
+    /**
+     * Before the first fetch: the span belongs to this history, and must fit the stream now and after each outage. The
+     * function returns the stream's histories from a time after so many connections had ended.
+     */
+    void follow(int spansHistory, LongFunction<CompletableFuture<Histories>> after) {
+        history = spansHistory;
+        historiesAfter = after;
     }
 
     /** Before the first fetch: the segment is known to be sealed and read, so only its successors are missing. */
@@ -107,10 +126,30 @@ final class SegmentFetcher {
     private CompletableFuture<Void> checkLength() {
         storeWasAway |= linksEnded != stores.links.ended();
         linksEnded = stores.links.ended();
-        if (!storeWasAway) return CompletableFuture.completedFuture(null);
-        return ControllerCalls.ifFound(stores.info(key, retry)).thenAccept(info -> {
-            if (info.isPresent()) Positions.checkEnd(name, offset, info.get());
-            storeWasAway = false;
+        if (storeWasAway) return checkPlace();
+        // A missing segment explains a misfit better.
+        return histories != null
+                ? CompletableFuture.completedFuture(null)
+                : checkHistory().exceptionallyCompose(misfit -> checkPlace());
+    }
+
+    private CompletableFuture<Void> checkPlace() {
+        // Once the store has answered, the controller is no longer that of the time before a restore.
+        return ControllerCalls.ifFound(stores.info(key, retry))
+                .thenCompose(info -> {
+                    if (info.isEmpty()) return CompletableFuture.<Void>completedFuture(null);
+                    Positions.checkEnd(name, offset, info.get());
+                    return checkHistory();
+                })
+                .thenRun(() -> storeWasAway = false);
+    }
+
+    private CompletableFuture<Void> checkHistory() {
+        if (historiesAfter == null) return CompletableFuture.completedFuture(null);
+        return historiesAfter.apply(linksEnded).thenAccept(now -> {
+            now.check("the reader's place", key.stream(), Map.of(span.segment(), offset), history);
+            histories = now;
+            if (now.current() != 0) history = now.current();
         });
     }
 

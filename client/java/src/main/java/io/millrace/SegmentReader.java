@@ -13,8 +13,10 @@ import java.util.List;
 import java.util.Map;
 import java.util.NoSuchElementException;
 import java.util.Queue;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.ToIntFunction;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -86,7 +88,8 @@ public final class SegmentReader implements AutoCloseable {
     /** The segment's last item. There are no successors at the end of a bounded span, or of a sealed stream. */
     public record End(SegmentId segment, List<Successor> successors) implements Item {}
 
-    private record Arrival(SegmentFetcher from, Item item) {}
+    private record Arrival(
+            SegmentFetcher from, Item item, @Nullable Histories histories) {}
 
     private final Core core;
     private final StreamName stream;
@@ -103,6 +106,12 @@ public final class SegmentReader implements AutoCloseable {
     private @Nullable MillraceException failure;
     private boolean woken;
     private int abandonedReads;
+    private Histories polled = Histories.NONE;
+
+    /** Only the client's thread uses these two. All fetchers share the answer. */
+    private @Nullable CompletableFuture<Histories> asked;
+
+    private long askedAfter;
 
     SegmentReader(Core core, StreamName stream) {
         this.core = core;
@@ -116,10 +125,19 @@ public final class SegmentReader implements AutoCloseable {
      * memory.
      */
     public synchronized void add(Collection<SegmentSpan> spans) {
+        add(spans, span -> 0);
+    }
+
+    /**
+     * Like {@link #add(Collection)}, for spans whose offsets belong to a {@link Position#history}. The reader fails
+     * with FAILED_PRECONDITION before it reads a span that lies behind lost events.
+     */
+    public synchronized void add(Collection<SegmentSpan> spans, ToIntFunction<SegmentSpan> historyOf) {
         Map<SegmentId, SegmentFetcher> added = new LinkedHashMap<>();
         for (SegmentSpan span : spans) {
-            if (added.put(span.segment(), new SegmentFetcher(core, stores, connected, stream, span)) != null
-                    || fetchers.containsKey(span.segment())) {
+            SegmentFetcher fetcher = new SegmentFetcher(core, stores, connected, stream, span);
+            fetcher.follow(historyOf.applyAsInt(span), this::historiesAfter);
+            if (added.put(span.segment(), fetcher) != null || fetchers.containsKey(span.segment())) {
                 throw MillraceException.invalid("the reader has segment " + span.segment() + " already");
             }
         }
@@ -161,12 +179,22 @@ public final class SegmentReader implements AutoCloseable {
             }
         }
         Arrival next = arrivals.remove();
+        polled = next.histories == null ? Histories.NONE : next.histories;
         if (next.item instanceof End) {
             fetchers.remove(next.item.segment());
         } else if (failure == null) {
             fetch(next.from);
         }
         return next.item;
+    }
+
+    /** Returns the {@link Position#history} of the item that {@link #poll} has returned last, or 0 if it is unknown. */
+    public int history() {
+        return histories().current();
+    }
+
+    synchronized Histories histories() {
+        return polled;
     }
 
     /**
@@ -194,6 +222,14 @@ public final class SegmentReader implements AutoCloseable {
         return (int) Math.max(READ_BYTES_MIN, core.options.readerMemory / 2 / segments);
     }
 
+    private CompletableFuture<Histories> historiesAfter(long linksEnded) {
+        if (asked == null || askedAfter < linksEnded || asked.isCompletedExceptionally()) {
+            asked = core.calls.histories(stream, core.controllers.briefly);
+            askedAfter = linksEnded;
+        }
+        return asked;
+    }
+
     private void fetch(SegmentFetcher fetcher) {
         int bytes = readBytes(core, fetchers.size());
         core.loop.execute(() -> fetcher.fetch(bytes, item -> arrive(fetcher, item), error -> fail(fetcher, error)));
@@ -201,7 +237,7 @@ public final class SegmentReader implements AutoCloseable {
 
     private synchronized void arrive(SegmentFetcher from, Item item) {
         if (from.stopped) return;
-        arrivals.add(new Arrival(from, item));
+        arrivals.add(new Arrival(from, item, from.histories));
         notifyAll();
         listener.run();
     }

@@ -69,7 +69,8 @@ public final class Segments {
 
     /**
      * Returns the offsets of a position, with segments that include the oldest unread one of every key. A merged
-     * segment that still waits for a predecessor has the offset 0. Throws like {@link #check}.
+     * segment that still waits for a predecessor has the offset 0. Throws like {@link #check}, and INVALID_ARGUMENT
+     * if the position omits some keys.
      */
     public Map<Segment, Long> at(Position position) {
         Map<SegmentId, Long> offsets = new HashMap<>();
@@ -92,27 +93,24 @@ public final class Segments {
 
     /** A merged segment may wait for a predecessor that lies several scales ahead of the position. */
     private void addDistant(Position position, Map<Segment, Long> found) {
-        try {
-            Frontier frontier = Frontier.find(core, position.stream(), position.offsets(), Map.of());
-            frontier.waiting.keySet().forEach(id -> found.putIfAbsent(new Segment(id, frontier.ranges.get(id)), 0L));
-        } catch (MillraceException failure) {
-            // A position may leave out some keys for good.
-            if (failure.code() != Code.INVALID_ARGUMENT) throw failure;
-        }
+        Frontier frontier = Frontier.find(core, position.stream(), position.offsets(), Map.of());
+        frontier.waiting.keySet().forEach(id -> found.putIfAbsent(new Segment(id, frontier.ranges.get(id)), 0L));
     }
 
     /**
      * Returns the position of a connector that still has to read these segments, which share no keys, and all later
-     * ones. For the other keys, it has reached {@code until}, or the end of a sealed stream.
+     * ones. For the other keys, it has reached {@code until}, or the end of a sealed stream. The result also names the
+     * finished segments whose successors wait, and has no history.
      */
     public Position positionOf(StreamName stream, Map<SegmentId, Long> unread, @Nullable Position until) {
-        return new Position(
-                stream, Frontier.find(core, stream, unread, until == null ? Map.of() : until.offsets()).active);
+        Frontier frontier = Frontier.find(core, stream, unread, until == null ? Map.of() : until.offsets());
+        return new Position(stream, frontier.offsets());
     }
 
     /**
      * Throws FAILED_PRECONDITION if a saved position does not fit its stream: the stream was deleted and created again,
-     * or the position lies beyond a segment's end or inside an event. A position before the head fits.
+     * or the position lies outside its history, beyond a segment's end or inside an event. A position before the head
+     * fits, and so does one that omits some keys.
      */
     public void check(Position position) {
         positions.check(position.stream(), position);

@@ -256,7 +256,8 @@ public final class Streams {
 
     /** Returns the position before the oldest event. */
     public Position head(StreamName stream) {
-        return core.loop.await(() -> core.calls.positionAt(stream, 0));
+        int history = new Positions(core).histories(stream).current();
+        return core.loop.await(() -> core.calls.positionAt(stream, 0)).in(history);
     }
 
     /**
@@ -266,12 +267,16 @@ public final class Streams {
         long millis = time.isAfter(FAR_FUTURE)
                 ? FAR_FUTURE.toEpochMilli()
                 : time.getEpochSecond() < 1 ? 1 : time.toEpochMilli();
-        return core.loop.await(() -> core.calls.positionAt(stream, millis));
+        Positions positions = new Positions(core);
+        int history = positions.histories(stream).current();
+        Position found = core.loop.await(() -> core.calls.positionAt(stream, millis));
+        return positions.completeStored(found.in(history), Map.of());
     }
 
     /** Returns a position behind every event that was acknowledged before this call. */
     public Position tail(StreamName stream) {
         Positions positions = new Positions(core);
+        int history = positions.histories(stream).current();
         Map<SegmentId, Long> offsets = new HashMap<>();
         // During a scale, writers use the successors of a sealed segment before the controller lists them as current.
         // So the first such list misses events, but any later epoch has them.
@@ -296,7 +301,7 @@ public final class Streams {
             }
             return true;
         });
-        if (found) return new Position(stream, offsets);
+        if (found) return new Position(stream, offsets, history);
         throw new MillraceException(
                 Code.UNAVAILABLE,
                 "cannot find the tail of stream " + stream + ": a scale or a deletion has not finished");
@@ -307,8 +312,8 @@ public final class Streams {
                 segments.current(stream).stream().map(Segment::id).toList();
         if (!current.isEmpty()) return current;
         // A sealed stream lists no segments. A future time leads to its last ones, or close to them.
-        List<SegmentId> level =
-                List.copyOf(positionAt(stream, FAR_FUTURE).offsets().keySet());
+        Position late = core.loop.await(() -> core.calls.positionAt(stream, FAR_FUTURE.toEpochMilli()));
+        List<SegmentId> level = List.copyOf(late.offsets().keySet());
         Set<SegmentId> seen = new HashSet<>(level);
         List<SegmentId> last = new ArrayList<>();
         while (!level.isEmpty()) {

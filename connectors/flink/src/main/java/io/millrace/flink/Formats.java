@@ -11,15 +11,17 @@ import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.UUID;
-import java.util.function.Function;
+import java.util.function.BiFunction;
 import java.util.zip.CRC32C;
 import org.apache.flink.core.io.SimpleVersionedSerializer;
 
 /** The bytes that the connector keeps in checkpoints: docs/formats/flink.md. */
 final class Formats {
-    static final SimpleVersionedSerializer<Split> SPLIT = new Checked<>(Formats::write, in -> split(in, true));
+    static final SimpleVersionedSerializer<Split> SPLIT =
+            new Checked<>(2, Formats::write, (in, version) -> split(in, version, true));
 
     static final SimpleVersionedSerializer<Planner.State> ENUMERATOR = new Checked<>(
+            2,
             (out, state) -> {
                 write(out, state.stream());
                 write(out, state.waiting());
@@ -27,18 +29,26 @@ final class Formats {
                 write(out, state.ends());
                 if (!state.mark().isEmpty()) write(out, state.mark());
             },
-            in -> new Planner.State(text(in), splits(in), splits(in), splits(in), in.hasRemaining() ? text(in) : ""));
+            (in, version) -> new Planner.State(
+                    text(in),
+                    splits(in, version),
+                    splits(in, version),
+                    splits(in, version),
+                    in.hasRemaining() ? text(in) : ""));
 
     static final SimpleVersionedSerializer<TransactionCommitter.Prepared> TRANSACTION = new Checked<>(
+            1,
             (out, prepared) -> {
                 write(out, prepared.stream());
                 out.writeLong(prepared.id().getMostSignificantBits());
                 out.writeLong(prepared.id().getLeastSignificantBits());
                 out.writeLong(prepared.events());
             },
-            in -> new TransactionCommitter.Prepared(text(in), new UUID(in.getLong(), in.getLong()), in.getLong()));
+            (in, version) ->
+                    new TransactionCommitter.Prepared(text(in), new UUID(in.getLong(), in.getLong()), in.getLong()));
 
     static final SimpleVersionedSerializer<Attempt> WRITER = new Checked<>(
+            1,
             (out, attempt) -> {
                 write(out, attempt.stream());
                 out.writeLong(attempt.tag());
@@ -46,7 +56,8 @@ final class Formats {
                 out.writeLong(attempt.prepared().getMostSignificantBits());
                 out.writeLong(attempt.prepared().getLeastSignificantBits());
             },
-            in -> new Attempt(text(in), in.getLong(), in.hasRemaining() ? new UUID(in.getLong(), in.getLong()) : null));
+            (in, version) -> new Attempt(
+                    text(in), in.getLong(), in.hasRemaining() ? new UUID(in.getLong(), in.getLong()) : null));
 
     private Formats() {}
 
@@ -54,11 +65,11 @@ final class Formats {
         void write(DataOutputStream out, T value) throws IOException;
     }
 
-    private record Checked<T>(Writer<T> writer, Function<ByteBuffer, T> reader)
+    private record Checked<T>(int newest, Writer<T> writer, BiFunction<ByteBuffer, Integer, T> reader)
             implements SimpleVersionedSerializer<T> {
         @Override
         public int getVersion() {
-            return 1;
+            return newest;
         }
 
         @Override
@@ -72,15 +83,15 @@ final class Formats {
 
         @Override
         public T deserialize(int version, byte[] bytes) throws IOException {
-            if (version != getVersion()) {
+            if (version < 1 || version > newest) {
                 throw new IOException("the state of the Millrace connector has version " + version
-                        + ", and this connector reads only version 1. Use a newer connector");
+                        + ", and this connector reads only up to version " + newest + ". Use a newer connector");
             }
             try {
                 int length = bytes.length - Integer.BYTES;
                 require(length >= 0 && ByteBuffer.wrap(bytes).getInt(length) == checksum(bytes, length));
                 ByteBuffer in = ByteBuffer.wrap(bytes, 0, length);
-                T value = reader.apply(in);
+                T value = reader.apply(in, version);
                 require(!in.hasRemaining());
                 return value;
             } catch (BufferUnderflowException | IllegalArgumentException damage) {
@@ -116,6 +127,7 @@ final class Formats {
         out.writeDouble(split.high());
         out.writeLong(split.offset());
         out.writeLong(split.end());
+        out.writeInt(split.history());
         out.writeByte(split.kind().ordinal());
         out.writeBoolean(split.successors() != null);
         if (split.successors() != null) write(out, split.successors());
@@ -133,22 +145,24 @@ final class Formats {
         return new String(bytes, UTF_8);
     }
 
-    private static List<Split> splits(ByteBuffer in) {
+    private static List<Split> splits(ByteBuffer in, int version) {
         List<Split> splits = new ArrayList<>();
-        for (int left = count(in); left > 0; --left) splits.add(split(in, false));
+        for (int left = count(in); left > 0; --left) splits.add(split(in, version, false));
         return splits;
     }
 
-    private static Split split(ByteBuffer in, boolean mayBeFinished) {
+    private static Split split(ByteBuffer in, int version, boolean mayBeFinished) {
         long id = in.getLong();
         double low = in.getDouble();
         double high = in.getDouble();
         long offset = in.getLong();
         long end = in.getLong();
+        int history = version >= 2 ? in.getInt() : 0;
         int kind = Byte.toUnsignedInt(in.get());
         byte finished = in.get();
         require(id >= 0 && (int) id >= 0 && 0 <= low && low < high && high <= 1 && 0 <= offset && offset <= end);
         require(kind < Split.Kind.values().length && (finished == 0 || finished == 1 && mayBeFinished));
-        return new Split(id, low, high, offset, end, Split.Kind.values()[kind], finished == 1 ? splits(in) : null);
+        List<Split> successors = finished == 1 ? splits(in, version) : null;
+        return new Split(id, low, high, offset, end, Split.Kind.values()[kind], successors, history);
     }
 }

@@ -67,7 +67,8 @@ final class Lookahead {
             if (!state.sealed()) continue;
             for (Successor successor : segments.successors(stream, id)) {
                 replaced.add(id.value());
-                Split next = Split.of(successor.segment(), 0, Split.Kind.SMALL).before(ends);
+                Split next =
+                        Split.of(successor.segment(), 0, Split.Kind.SMALL, 0).before(ends);
                 if (next != null && known.putIfAbsent(next.id(), next) == null) found.add(next.segment());
             }
         }

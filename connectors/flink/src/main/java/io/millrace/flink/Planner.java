@@ -207,7 +207,7 @@ final class Planner {
         }
         for (Split split : returned) {
             Entry entry = entries.get(split.id());
-            if (entry != null && entry.owner == subtask) takeBack(entry, split.offset());
+            if (entry != null && entry.owner == subtask) takeBack(entry, split);
         }
     }
 
@@ -298,13 +298,13 @@ final class Planner {
                 if (finished != null) adopt(subtask, finished);
             }
         } else if (entry.owner == NOBODY || entry.owner == subtask) {
-            takeBack(entry, split.offset());
+            takeBack(entry, split);
         }
     }
 
     /** A checkpoint between a restart and its welcome can hold a second, older copy of a split. */
-    private static void takeBack(Entry entry, long offset) {
-        entry.split = entry.split.at(Math.max(offset, entry.split.offset()));
+    private static void takeBack(Entry entry, Split split) {
+        if (split.offset() >= entry.split.offset()) entry.split = entry.split.at(split.offset(), split.history());
         entry.restart(Stage.WAITING);
         entry.owner = NOBODY;
     }
@@ -314,7 +314,7 @@ final class Planner {
         subtasks[subtask].taken.add(split.id());
         Entry entry = entries.get(split.id());
         if (entry == null || entry.stage != Stage.READING || entry.owner != subtask) return;
-        takeBack(entry, split.offset());
+        takeBack(entry, split);
         holds.add(new Hold(split, subtask));
         subtasks[subtask].readUntilEpoch = Integer.MAX_VALUE;
     }

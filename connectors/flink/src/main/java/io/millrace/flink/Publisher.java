@@ -182,9 +182,21 @@ final class Publisher {
     /** The planner forgets a split that has ended, so the server must name it. */
     private Position positionOf(Due due) {
         Map<SegmentId, Long> unread = offsetsOf(due.unread.oldest());
-        if (!due.unread.hasEnded()) return new Position(stream, unread);
+        int history = historyOf(due.unread.oldest());
+        if (!due.unread.omitsKeys()) return new Position(stream, unread, history);
         Position until = due.ends.isEmpty() ? null : new Position(stream, offsetsOf(Unread.oldestOf(due.ends)));
-        return client.segments().positionOf(stream, unread, until);
+        return new Position(
+                stream, client.segments().positionOf(stream, unread, until).offsets(), history);
+    }
+
+    /** The splits of a job that has outlived a restore differ until each has had an event. */
+    private int historyOf(List<Split> splits) {
+        Map<Integer, List<Split>> byHistory =
+                splits.stream().filter(split -> split.history() != 0).collect(Collectors.groupingBy(Split::history));
+        if (byHistory.size() == 1) return byHistory.keySet().iterator().next();
+        int current = client.streams().head(stream).history();
+        byHistory.forEach((id, some) -> client.segments().check(new Position(stream, offsetsOf(some), id)));
+        return current;
     }
 
     private static Map<SegmentId, Long> offsetsOf(List<Split> splits) {

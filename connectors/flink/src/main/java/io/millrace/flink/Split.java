@@ -18,6 +18,7 @@ import org.jspecify.annotations.Nullable;
  * @param high the end of that range
  * @param end the offset at which a bounded source stops, or {@link SegmentSpan#OPEN}
  * @param successors null until the split is finished
+ * @param history the {@link io.millrace.Position#history} of the segment and the offset
  */
 record Split(
         long id,
@@ -26,7 +27,9 @@ record Split(
         long offset,
         long end,
         Kind kind,
-        @Nullable List<Split> successors) implements SourceSplit, Serializable {
+        @Nullable List<Split> successors,
+        int history)
+        implements SourceSplit, Serializable {
     /** Reading this much takes longer than the wait for a typical checkpoint. */
     static final long LARGE_BYTES = 64 << 20;
 
@@ -48,9 +51,13 @@ record Split(
         }
     }
 
-    static Split of(Segment segment, long offset, Kind kind) {
+    Split(long id, double low, double high, long offset, long end, Kind kind, @Nullable List<Split> successors) {
+        this(id, low, high, offset, end, kind, successors, 0);
+    }
+
+    static Split of(Segment segment, long offset, Kind kind, int history) {
         KeyRange keys = segment.keys();
-        return new Split(segment.id().value(), keys.low(), keys.high(), offset, SegmentSpan.OPEN, kind, null);
+        return new Split(segment.id().value(), keys.low(), keys.high(), offset, SegmentSpan.OPEN, kind, null, history);
     }
 
     @Override
@@ -72,15 +79,19 @@ record Split(
     }
 
     Split at(long newOffset) {
-        return new Split(id, low, high, newOffset, end, kind, successors);
+        return at(newOffset, history);
+    }
+
+    Split at(long newOffset, int newHistory) {
+        return new Split(id, low, high, newOffset, end, kind, successors, newHistory);
     }
 
     Split until(long newEnd) {
-        return new Split(id, low, high, offset, Math.max(offset, newEnd), kind, successors);
+        return new Split(id, low, high, offset, Math.max(offset, newEnd), kind, successors, history);
     }
 
     Split finish(List<Split> next) {
-        return new Split(id, low, high, offset, end, kind, List.copyOf(next));
+        return new Split(id, low, high, offset, end, kind, List.copyOf(next), history);
     }
 
     /** Returns the part before the offsets of {@code ends}, or null if the whole segment lies behind them. */
@@ -89,7 +100,9 @@ record Split(
         Split part = this;
         for (Split last : ends) {
             if (last.precedes(this)) return null;
-            if (last.id == id) part = new Split(id, low, high, offset, Math.max(offset, last.offset), kind, null);
+            if (last.id == id) {
+                part = new Split(id, low, high, offset, Math.max(offset, last.offset), kind, null, history);
+            }
         }
         return part;
     }

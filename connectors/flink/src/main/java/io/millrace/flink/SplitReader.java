@@ -56,6 +56,7 @@ final class SplitReader<T> implements SourceReader<T, Split> {
     private final class Reading implements Collector<T> {
         final Split split;
         long offset;
+        int history;
         volatile long length;
         /** The first length that the segment had while it was the stream's tail, or -1. */
         volatile long tail = -1;
@@ -71,6 +72,7 @@ final class SplitReader<T> implements SourceReader<T, Split> {
         Reading(Split split) {
             this.split = split;
             offset = split.offset();
+            history = split.history();
         }
 
         SegmentSpan unread() {
@@ -163,8 +165,7 @@ final class SplitReader<T> implements SourceReader<T, Split> {
             return;
         }
         splits.forEach(split -> reading.put(split.id(), new Reading(split)));
-        segments.add(
-                splits.stream().map(split -> reading.get(split.id()).unread()).toList());
+        fetch(splits.stream().map(split -> reading.get(split.id())).toList());
         if (!paused.isEmpty()) context.sendSourceEventToCoordinator(new Messages.Paused());
         Map<SegmentId, Long> saved = splits.stream()
                 .filter(split -> split.offset() > 0)
@@ -206,6 +207,7 @@ final class SplitReader<T> implements SourceReader<T, Split> {
     }
 
     private void take(SegmentReader.Item item, Reading from, ReaderOutput<T> output) throws IOException {
+        if (segments.history() != 0) from.history = segments.history();
         if (item instanceof SegmentReader.Events events) {
             if (from.output == null) {
                 from.output = output.createOutputForSplit(from.split.splitId());
@@ -224,15 +226,16 @@ final class SplitReader<T> implements SourceReader<T, Split> {
             from.offset = Math.min(gap.offset(), from.split.end());
         } else if (item instanceof SegmentReader.End end) {
             from.ended = true;
+            int history = from.history;
             background.execute(() -> {
-                List<Split> successors = describe(end.successors());
+                List<Split> successors = describe(end.successors(), history);
                 post(() -> finish(from, successors));
             });
         }
     }
 
     private void finish(Reading from, List<Split> successors) {
-        Split split = from.split.at(from.offset).finish(successors);
+        Split split = from.split.at(from.offset, from.history).finish(successors);
         reading.remove(split.id());
         paused.remove(split.splitId());
         finished.put(split.id(), split);
@@ -285,8 +288,14 @@ final class SplitReader<T> implements SourceReader<T, Split> {
                     "Segment {} of {} stays here, because its checkpoint did not complete in time",
                     split.splitId(),
                     stream);
-            segments.add(List.of(reading.get(split.id()).unread()));
+            fetch(List.of(reading.get(split.id())));
         }
+    }
+
+    private void fetch(List<Reading> some) {
+        segments.add(
+                some.stream().map(Reading::unread).toList(),
+                span -> reading.get(span.segment().value()).history);
     }
 
     private void stopFetching(Reading one) {
@@ -324,7 +333,7 @@ final class SplitReader<T> implements SourceReader<T, Split> {
         splits.addAll(handOver.unconfirmed());
         List<Split> running = new ArrayList<>();
         for (Reading one : reading.values()) {
-            Split split = one.split.at(one.offset);
+            Split split = one.split.at(one.offset, one.history);
             splits.add(split);
             if (!one.ended && !paused.contains(split.splitId())) running.add(split);
         }
@@ -369,7 +378,7 @@ final class SplitReader<T> implements SourceReader<T, Split> {
                 // Flink remembers the pause under the split's name, so a paused split stays here.
                 if (!handOver.cancel(one.split.id())) stopFetching(one);
             } else if (toResume.contains(id) && paused.remove(id)) {
-                segments.add(List.of(one.unread()));
+                fetch(List.of(one));
             }
         }
         if (wasRunning && !toPause.isEmpty()) context.sendSourceEventToCoordinator(new Messages.Paused());
@@ -409,14 +418,14 @@ final class SplitReader<T> implements SourceReader<T, Split> {
     }
 
     /** In the background. Without an answer, the successors stay on this subtask. */
-    private List<Split> describe(List<Successor> successors) {
+    private List<Split> describe(List<Successor> successors, int history) {
         Map<SegmentId, Split.Kind> kinds = new HashMap<>();
         List<Segment> all = successors.stream().map(Successor::segment).toList();
         for (Segments.State state : states(all.stream().map(Segment::id).toList())) {
             kinds.put(state.stored().segment(), Split.Kind.of(state));
         }
         return all.stream()
-                .map(next -> Split.of(next, 0, kinds.getOrDefault(next.id(), Split.Kind.SMALL)))
+                .map(next -> Split.of(next, 0, kinds.getOrDefault(next.id(), Split.Kind.SMALL), history))
                 .toList();
     }
 

@@ -154,7 +154,7 @@ final class StreamEnumerator implements SplitEnumerator<Split, Planner.State>, P
         LOG.info("{} is {}", option.key(), position);
         List<Split> splits = new ArrayList<>();
         Outages.atStart(() -> client.segments().at(position))
-                .forEach((at, offset) -> splits.add(Split.of(at, offset, Split.Kind.SMALL)));
+                .forEach((at, offset) -> splits.add(Split.of(at, offset, Split.Kind.SMALL, position.history())));
         return splits;
     }
 

@@ -11,9 +11,9 @@ import org.jspecify.annotations.Nullable;
  * The place at which a job would go on after a restore of one checkpoint. A pure value.
  *
  * @param oldest the oldest unread split of each key, without those that wait for another
- * @param hasEnded some keys have no unread split at all
+ * @param omitsKeys these splits do not cover all keys
  */
-record Unread(List<Split> oldest, boolean hasEnded) {
+record Unread(List<Split> oldest, boolean omitsKeys) {
     /** Combines the parts of a checkpoint by the planner's own rules. Returns null while a part is missing. */
     static @Nullable Unread of(Planner.State state, Map<Integer, List<Split>> readers, int parallelism) {
         // Once all splits are finished, subtasks end, and later checkpoints lack them.
@@ -21,7 +21,8 @@ record Unread(List<Split> oldest, boolean hasEnded) {
         Planner restored = new Planner(state, parallelism, true, true);
         readers.forEach((subtask, splits) -> restored.report(subtask, new Messages.Hello(splits)));
         Planner.State merged = restored.state();
-        return merged.assigned().isEmpty() ? new Unread(oldestOf(merged.waiting()), hasGap(merged.waiting())) : null;
+        List<Split> oldest = oldestOf(merged.waiting());
+        return merged.assigned().isEmpty() ? new Unread(oldest, hasGap(oldest)) : null;
     }
 
     /** A position counts a segment as finished if it also names a later one with some of its keys. */

@@ -22,46 +22,55 @@ public class FormatsTest {
     /** Savepoints outlive releases, so these bytes must stay readable. */
     @Test
     public void theBytesStayTheSame() throws IOException {
-        String next = "0000000100000002" + "0000000000000000" + "3ff0000000000000" + "0000000000000000"
-                + "7fffffffffffffff" + "0100";
-        String done = "0000000000000001" + "3fe0000000000000" + "3ff0000000000000" + "000000000000004d"
-                + "7fffffffffffffff" + "0001" + "00000001" + next;
-        check(Formats.SPLIT, DONE, done);
+        for (int version = 1; version <= 2; ++version) {
+            String next = "0000000100000002" + "0000000000000000" + "3ff0000000000000" + "0000000000000000"
+                    + "7fffffffffffffff" + (version == 1 ? "" : "00000000") + "0100";
+            String done = "0000000000000001" + "3fe0000000000000" + "3ff0000000000000" + "000000000000004d"
+                    + "7fffffffffffffff" + (version == 1 ? "" : "fedcba98") + "0001" + "00000001" + next;
+            check(Formats.SPLIT, version, DONE.at(77, version == 1 ? 0 : 0xfedcba98), done);
+            check(
+                    Formats.ENUMERATOR,
+                    version,
+                    new Planner.State("s/t", List.of(NEXT), List.of(), List.of()),
+                    "00000003732f74" + "00000001" + next + "00000000" + "00000000");
+        }
         check(
                 Formats.ENUMERATOR,
-                new Planner.State("s/t", List.of(NEXT), List.of(), List.of()),
-                "00000003732f74" + "00000001" + next + "00000000" + "00000000");
-        check(
-                Formats.ENUMERATOR,
+                2,
                 new Planner.State("s/t", List.of(), List.of(), List.of(), "m"),
                 "00000003732f74" + "00000000" + "00000000" + "00000000" + "000000016d");
-        check(Formats.WRITER, new Attempt("s/t", 3, null), "00000003732f74" + "0000000000000003");
+        check(Formats.WRITER, 1, new Attempt("s/t", 3, null), "00000003732f74" + "0000000000000003");
         check(
                 Formats.WRITER,
+                1,
                 new Attempt("s/t", 3, new UUID(1, 2)),
                 "00000003732f74" + "0000000000000003" + "0000000000000001" + "0000000000000002");
         check(
                 Formats.TRANSACTION,
+                1,
                 new TransactionCommitter.Prepared("s/t", new UUID(1, 2), 3),
                 "00000003732f74" + "0000000000000001" + "0000000000000002" + "0000000000000003");
     }
 
-    private static <T> void check(SimpleVersionedSerializer<T> format, T value, String hex) throws IOException {
+    private static <T> void check(SimpleVersionedSerializer<T> format, int version, T value, String hex)
+            throws IOException {
         byte[] body = HexFormat.of().parseHex(hex);
         byte[] bytes = sealed(body);
-        assertEquals(HexFormat.of().formatHex(bytes), HexFormat.of().formatHex(format.serialize(value)));
-        assertEquals(value, format.deserialize(1, bytes));
-        assertThrows(IOException.class, () -> format.deserialize(2, bytes));
+        if (version == format.getVersion()) {
+            assertEquals(HexFormat.of().formatHex(bytes), HexFormat.of().formatHex(format.serialize(value)));
+        }
+        assertEquals(value, format.deserialize(version, bytes));
+        assertThrows(IOException.class, () -> format.deserialize(format.getVersion() + 1, bytes));
         Random random = new Random(Long.getLong("seed", 0));
         int refused = 0;
         for (int round = 0; round < 1000; ++round) {
             byte[] flipped = bytes.clone();
             flipped[random.nextInt(flipped.length)] ^= (byte) (1 + random.nextInt(255));
-            assertThrows(IOException.class, () -> format.deserialize(1, flipped));
+            assertThrows(IOException.class, () -> format.deserialize(version, flipped));
             // With a correct checksum, damage must give a value or an IOException.
             int length = random.nextBoolean() ? body.length : random.nextInt(body.length + 4);
             try {
-                format.deserialize(1, sealed(Arrays.copyOf(flipped, length)));
+                format.deserialize(version, sealed(Arrays.copyOf(flipped, length)));
             } catch (IOException damage) {
                 ++refused;
             }

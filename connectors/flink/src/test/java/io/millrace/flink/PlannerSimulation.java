@@ -365,7 +365,7 @@ final class PlannerSimulation implements Planner.Readers {
 
     /** A job that starts at the checkpoint's position must read all events that this one has not delivered. */
     private void checkPosition() throws IOException {
-        Planner.State state = Formats.ENUMERATOR.deserialize(1, complete.planner);
+        Planner.State state = Formats.ENUMERATOR.deserialize(2, complete.planner);
         Map<Integer, List<Split>> reports = new TreeMap<>(complete.readers);
         if (mistake == Mistake.PUBLISH_THE_PLANNERS_OFFSETS) reports.replaceAll((index, splits) -> state.assigned());
         boolean someAreGone = reports.keySet().removeIf(index -> readers[index].endedIn < complete.id);
@@ -437,10 +437,10 @@ final class PlannerSimulation implements Planner.Readers {
         for (int index = 0; index < readers.length; ++index) states.put(index, new ArrayList<>());
         Planner.State state = first;
         if (complete != null) {
-            state = Formats.ENUMERATOR.deserialize(1, complete.planner);
+            state = Formats.ENUMERATOR.deserialize(2, complete.planner);
             for (List<Split> splits : complete.readers.values()) {
                 for (Split split : splits) {
-                    Split copy = Formats.SPLIT.deserialize(1, Formats.SPLIT.serialize(split));
+                    Split copy = Formats.SPLIT.deserialize(2, Formats.SPLIT.serialize(split));
                     states.get(random.nextInt(readers.length)).add(copy);
                 }
             }

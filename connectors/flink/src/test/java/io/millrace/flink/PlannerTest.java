@@ -125,7 +125,7 @@ public class PlannerTest {
     }
 
     private static Split split(int epoch, int number, double low, double high, Split.Kind kind) {
-        return Split.of(new Segment(SegmentId.of(epoch, number), new KeyRange(low, high)), 0, kind);
+        return Split.of(new Segment(SegmentId.of(epoch, number), new KeyRange(low, high)), 0, kind, 0);
     }
 
     @Test
