@@ -33,7 +33,7 @@ std::string closing_text(const migrate::RecoveryReport& report) {
     const std::string metadata =
         "Unfinished transactions are lost, and so are new streams and other changes after the saved metadata that no "
         "line above names.\nIf a program or a Flink job has saved a position beyond the END of its stream, move it "
-        "back before writers start, or it can skip events.";
+        "back. Millrace's readers refuse it, but Pravega's can skip events.";
     if (!report.has_read_logs) {
         return "Events and table changes after the times above were never tiered, and are lost; the storage cannot "
                "tell "
