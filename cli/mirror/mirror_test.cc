@@ -232,6 +232,28 @@ TEST_F(Mirror, StopsAtASourceWithTheSameIdsAndOtherBytes) {
     EXPECT_NE(difference(true), "");
 }
 
+TEST_F(Mirror, AFinishedCopyTakesOnlyThePositionsOfItsSourceThatItHasReached) {
+    const auto verdict = [this](const Position& position) {
+        return refusal(run(to.checked_cut("it", kStream, position)));
+    };
+    must(write(user.from, 2, 10));
+    copy_a_while();
+    const Position reached = must(from.tail(kStream));
+    must(write(user.from, 1, 10));
+    const Position lost = must(from.tail(kStream));
+    // A reader that runs during the finish keeps this history.
+    Position own = must(to.tail(kStream));
+    finish_without_source();
+    must(write(user.to, 3, 10));
+    own.offsets = must(to.tail(kStream)).offsets;
+
+    EXPECT_EQ(verdict(reached), "accepted");
+    EXPECT_EQ(verdict(own), "accepted");
+    EXPECT_TRUE(says(verdict(lost), "beyond the end of the stream's earlier history"));
+    EXPECT_EQ(verdict({kStream, lost.offsets}), "accepted");
+    EXPECT_TRUE(says(refusal(run(from.checked_cut("it", kStream, own))), "comes from another server"));
+}
+
 TEST_F(Mirror, LeavesAnOrdinaryStreamAloneAndGoesOnWithNewMatches) {
     must(to.create_scope("s"));
     must(to.create_stream(kStream, {}));
@@ -305,13 +327,14 @@ TEST_F(Mirror, CopiesGroupsAndBookmarksIntoAnotherScope) {
     position.set_stream("t");
     position.add_segments(0);
     position.add_offsets(36);
+    position.set_history(must(from.tail(kStream)).history);
     call(user.from, "commitBookmark");
 
     Process& process = start({.into = "other"});
     world.run_for(5s);
     const GroupName copy{"other", "g"};
     const auto copied = [&] { return must(GroupAdmin{user.to}.describe(copy)); };
-    EXPECT_EQ(copied().streams.at(0).position.to_string(), "other/t:0.0@18");
+    EXPECT_EQ(copied().streams.at(0).position, *Position::parse("other/t:0.0@18"));
     EXPECT_FALSE(copied().config.streams.at(0).from);
     EXPECT_EQ(copied().generation, 0);
     request.set_scope("other");
@@ -327,13 +350,13 @@ TEST_F(Mirror, CopiesGroupsAndBookmarksIntoAnotherScope) {
     EXPECT_TRUE(says(failure_of(start({.finish = true, .into = "other"})), "has readers"));
     update(user.to, copy, {RemoveReader{"local"}});
     world.run_for(5s);
-    EXPECT_EQ(copied().streams.at(0).position.to_string(), "other/t:0.0@36");
+    EXPECT_EQ(copied().streams.at(0).position, *Position::parse("other/t:0.0@36"));
 
     // A slower instance stores an older position.
     const client::group::Segment other{segment.id, {"other", "t"}};
     update(user.to, copy, {AddReader{"x"}, Acquire{"x", other}, Release{"x", other, 18}, RemoveReader{"x"}});
     world.run_for(40s);
-    EXPECT_EQ(copied().streams.at(0).position.to_string(), "other/t:0.0@36");
+    EXPECT_EQ(copied().streams.at(0).position, *Position::parse("other/t:0.0@36"));
 }
 
 TEST_F(Mirror, CopyMayBeginAtAnyChunkAndRefusesEpochsThatDoNotFit) {

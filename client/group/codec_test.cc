@@ -130,6 +130,10 @@ TEST(GroupCodec, ReadsJavaCheckpointsAndWatermarks) {
     const Checkpoint checkpoint{"cp1", {{{"scope", "stream"}, {{{0}, 100}}}}};
     EXPECT_EQ(to_hex(checkpoint.to_bytes()), kJavaCheckpoint);
     EXPECT_EQ(Checkpoint::from_bytes(from_hex(kJavaCheckpoint)).value(), checkpoint);
+    Checkpoint with_history = checkpoint;
+    with_history.positions[0].history = 0xfedcba98;
+    EXPECT_TRUE(to_hex(with_history.to_bytes()).starts_with(kJavaCheckpoint));
+    EXPECT_EQ(Checkpoint::from_bytes(with_history.to_bytes())->positions.at(0).history, 0xfedcba98);
     const Watermark mark = decode_watermark(from_hex(kJavaWatermark)).value();
     EXPECT_EQ(mark.lower, 10);
     EXPECT_EQ(mark.upper, 20);

@@ -10,6 +10,7 @@
 #include "common/telemetry/log.h"
 #include "controller/backup/metadata_copy.h"
 #include "controller/store/bookmark_store.h"
+#include "controller/store/histories.h"
 #include "controller/store/values.h"
 #include "controller/testing/audit.h"
 #include "controller/testing/history_model.h"
@@ -137,6 +138,35 @@ protected:
     Cluster old_;
     Tree before_stream_;
 };
+
+TEST_F(ReconcileTest, AHistoryEndsInTheLastEpochThatKeepsItsNumbers) {
+    const std::uint32_t before = store::histories_of(*old_.record(kName)).current();
+    const Tree copy = nodes_of(old_);
+    scale(old_, kName, 0, false);
+    write_everywhere(old_);
+    Recovered recovered{copy, states_of(old_)};
+    const records::Histories histories = store::histories_of(*recovered.cluster.record(kName));
+    EXPECT_NE(histories.current(), before);
+    ASSERT_EQ(histories.ended_size(), 1);
+    EXPECT_EQ(histories.ended(0).id(), before);
+    EXPECT_THAT(histories.ended(0).steps(), ::testing::ElementsAre(0, 1));
+    EXPECT_THAT(histories.ended(0).offsets(), ::testing::ElementsAre(100, 200));
+
+    Recovered rebuilt{before_stream_, states_of(old_)};
+    EXPECT_EQ(store::histories_of(*rebuilt.cluster.record(kName)).ended_size(), 0);
+}
+
+TEST_F(ReconcileTest, AStreamForgetsItsOldestHistories) {
+    records::StreamRecord record = *old_.record(kName);
+    store::HistoryEnd end;
+    for (std::int64_t id = 0; id < 4000; ++id) end[SegmentId{id}] = 1 << 30;
+    for (std::uint64_t id = 1; id <= 5; ++id) store::end_history(record, end, id << 32);
+    const records::Histories histories = store::histories_of(record);
+    EXPECT_LE(record.histories().size(), store::kHistoriesBytesMax);
+    ASSERT_EQ(histories.ended_size(), 2);
+    EXPECT_EQ(histories.ended(1).id(), 4u);
+    EXPECT_EQ(histories.current(), 5u);
+}
 
 TEST_F(ReconcileTest, StateOfOneMomentHasNoFindings) {
     scale(old_, kName, 0, false);

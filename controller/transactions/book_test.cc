@@ -56,6 +56,27 @@ TEST_F(TransactionBook, IdsHaveTheEpochOnTopAndAPositiveLowHalf) {
               "s/t/7.#epoch.2#transaction.00000003ffffffff7fffff0000000000");
 }
 
+TEST_F(TransactionBook, CommitsNothingFromBeforeARestoreAndReusesNoId) {
+    const Id committed = committing();
+    const Id open = book_.create(10s).value();
+    const Id bound = book_.create(10s).value();
+    ASSERT_TRUE(book_.bind({bound}, {}).value());
+    const Id lost = Id::of(state_.record.stream(), 0, 3);
+    stream_.add_lost_transactions(3);
+    stream_.add_lost_transactions(1000);
+
+    const Id fresh = committing();
+    EXPECT_EQ(fresh.number(state_.record.stream()), 1000u);
+    EXPECT_EQ(book_.find(fresh).state, State::kCommitting);
+    EXPECT_EQ(book_.find(lost).state, State::kUnknown);
+    EXPECT_EQ(book_.find(committed).state, State::kCommitting);
+    EXPECT_FALSE(book_.bind({open}, {}).value());
+    book_.commit(open, "", 0);
+    EXPECT_EQ(book_.find(open).state, State::kAborting);
+    book_.settle({bound}, {});
+    EXPECT_EQ(book_.find(bound).state, State::kCommitting);
+}
+
 TEST_F(TransactionBook, APublishedScaleWaitsOnlyForAdmittedCommits) {
     const Id early = committing();
     book_.follow_stream();

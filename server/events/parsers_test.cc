@@ -66,6 +66,8 @@ std::vector<std::string> payloads(const Batch& batch) {
 TEST(Tickets, HaveTheBytesOfTheFormatsPage) {
     const Position position{kOrders, {{SegmentId{0}, 300}, {SegmentId::of(2, StreamEpoch{1}), 0}}};
     EXPECT_EQ(position_text(position).value(), "AQCsAoKAgIAQAPYM7_Q");
+    EXPECT_EQ(position_text({kOrders, position.offsets, 0x3fa9c2d1}).value(), "Aj-pwtEArAKCgICAEAARIGXY");
+    EXPECT_EQ(parse_position("Aj-pwtEArAKCgICAEAARIGXY", kOrders).value().history, 0x3fa9c2d1u);
     const WriterTicket writer{"ann", "abcdefghijkl", StreamEpoch{1}, SegmentId{0}};
     EXPECT_EQ(writer.text(kOrders), "gWFiY2RlZmdoaWprbAEAWJHUyA");
     EXPECT_EQ(writer.attribute(SegmentId{0}, 'm').to_string(), "0fe26d68f3acc829f905dc49ca9ce0b9");

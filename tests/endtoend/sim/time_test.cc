@@ -106,7 +106,7 @@ TEST_F(StreamTime, KeysThatWereTruncatedBeyondTheTimeStartAtTheHead) {
     replace_segment(0);
     write_some();
     truncate(Position::parse("s/t:0.1@0,2.3@108").value());
-    EXPECT_EQ(at(time), "s/t:0.1@432,2.3@108");
+    EXPECT_EQ(*Position::parse(at(time)), *Position::parse("s/t:0.1@432,2.3@108"));
 }
 
 TEST_F(StreamTime, SeekingRecoversFromAWrongDate) {

@@ -523,7 +523,7 @@ TEST_F(Transacting, ARollReplacesOnlyTheSegmentsThatDiffer) {
     const auto before = description().segments;
     ASSERT_TRUE(commit(old) && commit(young));
     EXPECT_EQ(after(2s, young), kCommitted);
-    EXPECT_EQ(world_.run([&] { return admin_->tail(stream_); })->to_string(), "s/t:0.1@864,3.2@216,3.3@216");
+    EXPECT_EQ(*world_.run([&] { return admin_->tail(stream_); }), *Position::parse("s/t:0.1@864,3.2@216,3.3@216"));
     EXPECT_EQ(bytes(), 2 * kBytes);
     // A scale may name segments as they were before the roll.
     EXPECT_TRUE(

@@ -4,7 +4,6 @@
 import fcntl
 import json
 import os
-import shutil
 import signal
 import stat
 import struct
@@ -100,38 +99,6 @@ class ReadTest(SystemTest):
         self.refused(self.cli("read", "s/t", "--from", "s/t:1.1@0"), 1, "which the stream never had")
         self.assertEqual(self.done(self.cli("read", "s/t", "--from", "s/t:0.0@22")).out, b"one\n")
 
-    def test_a_position_that_lacks_a_segment_gets_a_warning(self):
-        self.done(self.cli("stream", "scale", "s/t", "--seal", "0", "--ranges", "0-0.5,0.5-1"))
-        for option in ("--from", "--until"):
-            self.assertIn("lacks a segment", self.done(self.cli("read", "s/t", option, "s/t:1.1@0")).err)
-            self.assertEqual(self.done(self.cli("read", "s/t", option, "s/t:1.1@0,1.2@0")).err, "")
-        self.standalone.get("/api/v1/streams/s/t/page?from=s/t:1.1@0")
-        self.standalone.logged("lacks a segment")
-
-    def test_a_server_that_comes_back_from_an_older_copy(self):
-        self.write(b"copied\n" * 10)
-        self.standalone.terminate()
-        shutil.copytree(self.standalone.directory, self.path("copy"))
-        self.standalone.start()
-        self.write(b"lost\n" * 10)
-        follower = spawn(
-            "read", "s/t", "--follow", "--save-position", self.place, controller=self.at, stdout=-1, stderr=-1
-        )
-        self.addCleanup(follower.kill)
-        for _ in range(20):
-            follower.stdout.readline()
-        self.standalone.terminate()
-        shutil.rmtree(self.standalone.directory)
-        os.rename(self.path("copy"), self.standalone.directory)
-        self.standalone.start()
-        self.write(b"longer than all that was lost " * 10 + b"\n")
-        out, err = follower.communicate(timeout=PATIENCE_S)
-        self.assertEqual((follower.returncode, out), (1, b""), err)
-        self.assertIn(b"was restored from an older copy", err)
-        self.refused(
-            self.cli("read", "s/t", "--from", "@" + self.place), 1, "was restored from an older copy", "--from head"
-        )
-
     def test_a_reader_ends_with_its_pipe(self):
         self.write(b"first\n")
         follower = spawn("read", "s/t", "--follow", "--save-position", self.place, controller=self.at, stdout=-1)
@@ -173,7 +140,7 @@ class ReadTest(SystemTest):
         self.assertTrue(os.path.islink(self.path("link")))
         self.assertEqual(stat.S_IMODE(os.stat(self.path("shared")).st_mode), 0o660)
         self.assertTrue(stat.S_ISFIFO(os.stat(self.path("fifo")).st_mode))
-        self.assertEqual(os.read(reader, 100), b"s/t:0.0@11\n")
+        self.assertRegex(os.read(reader, 100), rb"^s/t:0\.0@11~[0-9a-f]{12}\n$")
         for name in ("target", "shared"):
             self.assertEqual(self.done(self.cli("read", "s/t", "--from", "@" + self.path(name))).out, b"two\n")
         for wrong in ("/nowhere/position", self.directory):
@@ -201,6 +168,8 @@ class ReadTest(SystemTest):
         ):
             self.assertEqual(self.done(read_from(spelled)).out, b"two\n")
         self.refused(read_from(b"s/t:0.0@0\ns/t:0.0@11\n"), 2, "line 2 follows the position")
+        for encoding in ("utf-16-le", "utf-16-be"):
+            self.refused(read_from("s/t:0.0@11\r\n".encode(encoding)), 2, "UTF-16 without a byte order mark")
 
     def test_full_and_closed_outputs(self):
         self.write(b"x" * 100 + b"\n")

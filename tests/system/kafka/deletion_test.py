@@ -132,7 +132,7 @@ class DeletionTest(RetentionCase):
         self.cli("stream", "scale", "shop/t", "--segments", 2)
         write(self.side, "t", values(range(12)))
         self.events("t", "--save-position", self.path("tail"))
-        first, second = Path(self.path("tail")).read_text().strip().split(",")
+        first, second = Path(self.path("tail")).read_text().partition("~")[0].split(",")
         cut = f"{first},{second.partition('@')[0]}@0"
         self.cli("stream", "truncate", "shop/t", "--at", cut, "--yes")
         kept = self.events("t")

@@ -226,7 +226,7 @@ class LossesTest(QueueCase):
         self.fill_two_segments()
         self.cli("stream", "truncate", "kafka/jobs", "--at", "kafka/jobs:1.1@0,1.2@0", "--yes")
         self.cli("read", "kafka/jobs", "--save-position", self.path("end"))
-        cut = re.sub(r"1\.1@\d+", "1.1@0", Path(self.path("end")).read_text(encoding="utf-8").strip())
+        cut = re.sub(r"1\.1@\d+", "1.1@0", Path(self.path("end")).read_text(encoding="utf-8").partition("~")[0])
         self.check_deletion_from_window(lambda: self.cli("stream", "truncate", "kafka/jobs", "--at", cut, "--yes"))
 
     def test_delete_records_in_a_prelude_reaches_the_window(self) -> None:

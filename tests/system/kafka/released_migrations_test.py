@@ -7,7 +7,7 @@ import uuid
 from confluent_kafka import ShareConsumer
 
 from lib import ROOT, tiers
-from lib.harness import PATIENCE_S, wait_for
+from lib.harness import PATIENCE_S, run, wait_for
 from lib.kafka import NO_DELAY, kcat
 from lib.nodes import needs_zookeeper
 from lib.raw_calls import OK, Http2, field, fields
@@ -96,6 +96,11 @@ class PositionsTest(ArchiveCase):
                 self.assertTrue([event for one, event in lines if one == key.encode()] == unread, (options, key))
 
         check("position", "--from", f"@{SAMPLES / 'position.txt'}")
+        self.refused(
+            run("read", "shop/merged", "--from", expected("positions")["checkpoint"], controller=self.controller),
+            1,
+            "use shop/merged:0.0@120,0.1@80088",
+        )
         check("bookmark", "--bookmark", "whole")
         check("partial", "--bookmark", "partial")
         check("group", "--group", "indexer")

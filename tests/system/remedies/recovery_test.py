@@ -105,9 +105,11 @@ class RecoveryTest(RemedyCase, ClusterCase):
         report = self.recover()
         ahead = [group for group in groups if f"group s/{group}: its position may lie beyond" in report]
         self.assertTrue(ahead, report)
+        new = self.write(400)
+        refusals = [self.attempt("read", STREAM, "--group", group).err for group in ahead]
+        self.assertTrue(any("Reset the group" in error for error in refusals), refusals)
         for group in ahead:
             self.type(*RECOVER, "millrace group reset", {"SCOPE/GROUP": f"s/{group}", "TIME": before.isoformat()})
-        new = self.write(400)
         self.count()
         for group in ahead:
             # A group may get older events twice.

@@ -64,8 +64,7 @@ class RestoreTest(RestoreCase):
 
         self.restore(server)
         server.start()
-        wait_for(lambda: "can skip events" in Path(server.log_path).read_text(), "the warning about saved positions")
-        server.logged("Commit no transaction that began before")
+        server.logged("the data directory is a copy or restored")
         self.acknowledged[STREAM] += kept
         self.count()
         self.assertEqual(self.attempt("read", STREAM, "--from", "@" + self.path("too-new")).code, 1)
