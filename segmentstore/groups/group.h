@@ -99,6 +99,8 @@ public:
     // An empty value restores the default. REQUIRES: the others have passed checked_group_setting().
     Refusal configure(const GroupSettings& changes, const Context& context);
     const Starts& starts() const { return starts_; }
+    // A share group reads its topics by name. It begins at the head of one that has replaced a deleted one.
+    bool reads(const std::string& topic) const;
     // Moves the given partitions of a share group, which it creates if need be. It chooses the numbers itself.
     Refusal reset_starts(const Starts& starts, const Context& context);
 

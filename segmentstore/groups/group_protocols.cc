@@ -137,7 +137,7 @@ BeatReply Group::heartbeat(GroupType wanted, const Beat& beat, const Origin& ori
     Starts fresh;
     if (wanted == GroupType::kShare && inputs.lookup == StepInputs::Lookup::kDone) {
         for (const auto& [id, topic] : inputs.topics) {
-            if (starts_.contains(id)) continue;
+            if (reads(topic.name)) continue;
             if (!inputs.starts.contains(id)) return {0, Code::kCoordinatorLoadInProgress};
             fresh[id] = inputs.starts.at(id);
         }
@@ -162,6 +162,8 @@ BeatReply Group::heartbeat(GroupType wanted, const Beat& beat, const Origin& ori
     if (beat.member_epoch < 0) return_to_classic(context);
     return reply;
 }
+
+bool Group::reads(const std::string& topic) const { return has_topic(starts_, topic); }
 
 Refusal Group::check_starts(const Starts& starts, const Context& context) const {
     if (has_topic(starts, share_settings(settings_).dead_letters))

@@ -35,8 +35,8 @@ Task<Result<records::KafkaGroups>> ask_kafka_groups_once(client::ControllerClien
             "the server runs no share groups or Kafka groups; upgrade it, and start it with 'millrace node'"};
     }
     if (!answer) co_return answer.error();
-    if (reply.ParseFromString(answer->body) &&
-        (lists || removes || request.action() == Request::CONFIGURE || reply.groups_size() == 1))
+    if (reply.ParseFromString(answer->body) && (lists || removes || request.action() == Request::CONFIGURE ||
+                                                request.action() == Request::RETRY || reply.groups_size() == 1))
         co_return reply;
     co_return Error{ErrorCode::kBadRequest, "the controller's description of Kafka's groups is malformed",
                     Fate::kUnknown};
@@ -57,9 +57,15 @@ nlohmann::ordered_json kafka_group_as_json(const records::KafkaGroup& group, boo
     const auto number = [](std::int64_t value) { return value < 0 ? Json{} : Json(value); };
     const auto text = [](const std::string& value) { return value.empty() ? Json{} : Json(value); };
     const auto queue = [&](const records::KafkaQueue& one) {
-        return Json{{"waiting_records", one.waiting()},   {"locked_records", one.locked()},
-                    {"dying_records", one.dying()},       {"dead_records", one.dead()},
-                    {"workable_records", one.workable()}, {"oldest_age_ms", one.oldest_age_ms()},
+        return Json{{"waiting_records", one.waiting()},
+                    {"locked_records", one.locked()},
+                    {"dying_records", one.dying()},
+                    {"dead_records", one.dead()},
+                    {"workable_records", one.workable()},
+                    {"oldest_age_ms", one.oldest_age_ms()},
+                    {"dropped_records", one.dropped()},
+                    {"paused_records", one.paused()},
+                    {"delivery_limit", number(one.delivery_limit() > 0 ? one.delivery_limit() : -1)},
                     {"trouble", text(one.trouble())}};
     };
     Json json{{"scope", group.scope()},
@@ -75,6 +81,9 @@ nlohmann::ordered_json kafka_group_as_json(const records::KafkaGroup& group, boo
               {"topics", Json::array()}};
     for (const auto& topic : group.topics()) json["topics"].push_back(topic.name());
     if (group.has_queue()) json["queue"] = queue(group.queue());
+    if (const auto target = group.settings().find("errors.deadletterqueue.topic.name");
+        target != group.settings().end())
+        json["dead_letters"] = target->second;
     if (!in_detail) return json;
     json["settings"] = std::map<std::string, std::string>{group.settings().begin(), group.settings().end()};
     Json members = Json::array();
@@ -97,6 +106,13 @@ nlohmann::ordered_json kafka_group_as_json(const records::KafkaGroup& group, boo
             own["blocked_records"] = one.queue().blocked();
             own["blocking_offset"] = number(one.queue().blocked() > 0 ? one.queue().blocking_offset() : -1);
             own["blocking_holder"] = text(blocking_holder(one));
+            own["failing_record"] = nullptr;
+            if (!one.queue().has_failing_record()) continue;
+            const records::KafkaQueue::Failing& failing = one.queue().failing_record();
+            own["failing_record"] = Json{{"offset", failing.offset()},
+                                         {"key", failing.has_key() ? Json(failing.key()) : Json{}},
+                                         {"deliveries", failing.deliveries()},
+                                         {"next_try_ms", number(failing.next_try_ms())}};
         }
     }
     json["members"] = std::move(members);
@@ -123,6 +139,13 @@ std::string kafka_transaction_status(const records::KafkaTransaction& transactio
     return transaction.state() == "Ongoing"         ? "open"
            : transaction.state() == "PrepareCommit" ? "committing"
                                                     : "aborting";
+}
+
+Error unfinished_retry(const records::KafkaGroups& reply) {
+    return {ErrorCode::kUnavailable,
+            "the group gets " + counted(static_cast<std::uint64_t>(reply.retried()), "dead record") +
+                " again, but more may be left, because " + reply.troubles(0) + ". Repeat the retry later",
+            Fate::kUnknown};
 }
 
 std::string blocking_holder(const records::KafkaGroup::Partition& partition) {

@@ -25,5 +25,7 @@ std::string kafka_transaction_status(const records::KafkaTransaction& transactio
 std::string blocking_holder(const records::KafkaGroup::Partition& partition);
 // Pure. The greatest lag comes first, and an unknown one before all.
 void sort_by_lag(records::KafkaGroups& list);
+// REQUIRES: this reply to RETRY has a trouble.
+Error unfinished_retry(const records::KafkaGroups& reply);
 
 }  // namespace millrace::server

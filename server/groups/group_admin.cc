@@ -103,7 +103,8 @@ Task<Result<std::string>> GroupAdmin::handle(rpc::Request call) {
         co_return Error{ErrorCode::kInvalidArgument, "the request is not a KafkaGroupsRequest"};
     const bool lists = server::is_paged(request) || request.action() == Request::FIND_UNENDED;
     const bool asks_partitions = request.action() == Request::FIND_ENDS || request.action() == Request::FIND_OLD_KEYS ||
-                                 request.action() == Request::QUEUES || request.action() == Request::REFRESH_QUEUES;
+                                 request.action() == Request::QUEUES || request.action() == Request::REFRESH_QUEUES ||
+                                 request.action() == Request::RETRY_QUEUES;
     if (!(lists || asks_partitions) || !request.scope().empty())
         MR_CO_TRY_VOID(check_user_name("scope", request.scope()));
     if (!server::is_paged(request) && request.group().size() > groups::kGroupIdBytesMax)
@@ -130,18 +131,16 @@ Task<Result<std::string>> GroupAdmin::handle(rpc::Request call) {
     co_return reply.SerializeAsString();
 }
 
-GroupAdmin::Answer GroupAdmin::ask_node(const ClusterMap& cluster, const ClusterMap::Node& node, Request request) {
-    if (node.id == cluster.self) co_return co_await local_.answer(std::move(request));
+GroupAdmin::Answer GroupAdmin::ask_node(std::int32_t node, Request request, std::optional<std::uint32_t> container) {
+    if (node == shared_.options.cluster().self) co_return co_await local_.answer(std::move(request));
     request.set_forwarded(true);
     const bool only_shows = request.action() == Request::SUBSCRIBERS || request.action() == Request::TERMS ||
                             request.action() == Request::QUEUES || request.action() == Request::LIST ||
                             request.action() == Request::DESCRIBE || request.action() == Request::LIST_TRANSACTIONS ||
                             request.action() == Request::FIND_UNENDED || request.action() == Request::FIND_OLD_KEYS;
-    const std::unique_ptr<rpc::Channel> channel = shared_.options.channel(node.controller);
-    Result<std::string> bytes =
-        co_await channel->call(std::string{proto::kKafkaGroupsMethod}, request.SerializeAsString(),
-                               Deadline::after(shared_.main.clock, only_shows ? kNodeReadLimit : kNodeWorkLimit));
-    co_await channel->close();
+    const Result<std::string> bytes = co_await local_.nodes().call(
+        node, proto::kKafkaGroupsMethod, request.SerializeAsString(),
+        Deadline::after(shared_.main.clock, only_shows ? kNodeReadLimit : kNodeWorkLimit), container);
     records::KafkaGroups reply;
     if (bytes && reply.ParseFromString(*bytes)) co_return reply;
     if (bytes) co_return Error{ErrorCode::kInternal, "another node's reply is malformed", Fate::kUnknown};
@@ -150,30 +149,45 @@ GroupAdmin::Answer GroupAdmin::ask_node(const ClusterMap& cluster, const Cluster
         error.is(ErrorCode::kFailedPrecondition))
         co_return error;
     // The other errors are not the user's fault.
-    co_return Error{ErrorCode::kUnavailable, "node " + std::to_string(node.id) + ": " + error.detail(), error.fate()};
+    co_return Error{error.is(ErrorCode::kWrongHost) ? error.code() : ErrorCode::kUnavailable,
+                    "node " + std::to_string(node) + ": " + error.detail(), error.fate()};
 }
 
 GroupAdmin::Answer GroupAdmin::ask_owner(Request request) {
-    const ClusterMap cluster = shared_.options.cluster();
-    const ContainerId place = groups::container_of_group({request.scope(), request.group()},
-                                                         static_cast<std::uint32_t>(cluster.servers.size()));
-    if (const ClusterMap::Node* const node = cluster.server_of(place.number()))
-        co_return co_await ask_node(cluster, *node, std::move(request));
-    co_return Error{cluster.lacks_groups(place.number()) ? ErrorCode::kFailedPrecondition : ErrorCode::kUnavailable,
-                    why_no_groups(cluster, place.number())};
+    // An owner that has been replaced may have carried the request out.
+    for (Fate before = Fate::kNotApplied;; before = Fate::kUnknown) {
+        const ClusterMap cluster = shared_.options.cluster();
+        const std::uint32_t place = groups::container_of_group({request.scope(), request.group()},
+                                                               static_cast<std::uint32_t>(cluster.servers.size()))
+                                        .number();
+        const ClusterMap::Node* const node = cluster.server_of(place);
+        if (node == nullptr) {
+            co_return Error{cluster.lacks_groups(place) ? ErrorCode::kFailedPrecondition : ErrorCode::kUnavailable,
+                            why_no_groups(cluster, place), before};
+        }
+        Result<records::KafkaGroups> reply = co_await ask_node(node->id, request, place);
+        if (!reply && reply.error().is(ErrorCode::kWrongHost)) continue;
+        if (reply || before == Fate::kNotApplied) co_return reply;
+        co_return Error{reply.error().code(), reply.error().detail(), before};
+    }
 }
 
 Task<records::KafkaGroups> GroupAdmin::ask_all(Request request) {
     const ClusterMap cluster = shared_.options.cluster();
     records::KafkaGroups all;
     const auto ask = [&](std::size_t index) -> Task<Result<void>> {
-        const auto ask_once = [&](Request one) { return ask_node(cluster, cluster.nodes[index], std::move(one)); };
+        const auto ask_once = [&](Request one) { return ask_node(cluster.nodes[index].id, std::move(one)); };
         const Result<records::KafkaGroups> reply =
             co_await (server::is_paged(request) ? server::ask_all_pages(request, ask_once) : ask_once(request));
-        if (reply)
-            all.MergeFrom(*reply);
-        else
+        if (!reply) {
             all.add_troubles(reply.error().detail());
+            co_return ok();
+        }
+        const std::int64_t retried = all.retried() + reply->retried();
+        const std::int64_t not_retried = all.not_retried() + reply->not_retried();
+        all.MergeFrom(*reply);
+        all.set_retried(retried);
+        all.set_not_retried(not_retried);
         co_return ok();
     };
     (void)co_await for_each_at_once(shared_.main.executor, cluster.nodes.size(), ask);
@@ -263,7 +277,9 @@ GroupAdmin::Answer GroupAdmin::serve_group(const Caller& caller, Request request
     const std::string resource = group_resource(request.scope(), request.group());
     const bool only_shows = action == Request::DESCRIBE || action == Request::TERMS;
     const bool configures = action == Request::CONFIGURE || action == Request::CREATE_SHARE;
-    const bool moves = action == Request::RESET || action == Request::CREATE_SHARE;
+    const bool tries_creation = action == Request::CONFIGURE && request.only_checks() && !request.topics().empty();
+    const bool moves = action == Request::RESET || action == Request::CREATE_SHARE || tries_creation;
+    if (action != Request::CONFIGURE) request.clear_only_checks();
     MR_CO_TRY_VOID(
         need_for_group_call(caller, only_shows ? Permission::kRead : shared_.options.to_use_groups, resource));
     const bool needs_terms = configures || action == Request::TERMS;
@@ -331,16 +347,31 @@ GroupAdmin::Answer GroupAdmin::serve_group(const Caller& caller, Request request
                              .action = action == Request::RESET          ? "resetKafkaGroup"
                                        : action == Request::CREATE_SHARE ? "createShareGroup"
                                        : action == Request::CONFIGURE    ? "configureKafkaGroup"
+                                       : action == Request::RETRY        ? "retryShareGroup"
                                                                          : "deleteKafkaGroup",
                              .object = request.scope() + "/" + escaped_group_id(request.group()),
                              .detail = detail};
     const bool changes = action != Request::CONFIGURE || (!request.only_checks() && !request.settings().empty());
-    if (changes) MR_CO_TRY_VOID(check_owner(caller, owner_name(shared_, caller), request, group));
+    if (changes || tries_creation) MR_CO_TRY_VOID(check_owner(caller, owner_name(shared_, caller), request, group));
+    if (!moves) {
+        topics.clear();
+        for (const auto& topic : group.topics()) topics.insert(topic.name());
+    }
+    if (action == Request::RETRY) {
+        if (group.nonce() == 0) co_return Error{ErrorCode::kFailedPrecondition, "only a share group has dead records"};
+        co_return co_await audit::change(entry, retry_dead_records(std::move(request), std::move(topics)));
+    }
+    // The coordinator refuses a group with members, whose work must not pause for that.
+    const bool suspends = (action == Request::RESET || action == Request::DELETE) && group.nonce() != 0 &&
+                          group.member_count() == 0 && !request.force();
+    if (suspends) MR_CO_TRY_VOID(co_await suspend_queues(request.scope(), request.group(), topics));
     // A group that an operator prepares has no owner, so that its first consumer may commit without being a member.
     request.set_owner(may_manage(caller, {request.scope(), request.group()}, "", {}) ? ""
                                                                                      : owner_name(shared_, caller));
-    MR_CO_TRY(records::KafkaGroups reply,
-              co_await (changes ? audit::change(entry, ask_owner(request)) : ask_owner(request)));
+    Result<records::KafkaGroups> answer =
+        co_await (changes ? audit::change(entry, ask_owner(request)) : ask_owner(request));
+    if (!answer && suspends) (void)co_await refresh_queues(request.scope(), request.group());
+    MR_CO_TRY(records::KafkaGroups reply, std::move(answer));
     if (group.nonce() == 0 && action != Request::CREATE_SHARE) co_return reply;
     const Result<void> known = co_await refresh_queues(request.scope(), request.group());
     // A node that has missed this finds out by itself. The caller can repeat only these two actions.

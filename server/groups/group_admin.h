@@ -7,6 +7,8 @@
 // Thread rule: the main loop. Lifetime: the arguments outlive it, and it outlives its calls.
 #pragma once
 
+#include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -35,9 +37,16 @@ public:
     Answer find_subscribers(Request request);
     // Returns once the group's queues on all nodes follow its present terms. Errors: kUnavailable.
     Task<Result<void>> refresh_queues(std::string scope, std::string group);
+    // Call this before a reset or a deletion. It stops the queues of these topics from locking records, until
+    // refresh_queues(). Errors: kFailedPrecondition (a lock holds), kUnavailable. The queues then go on.
+    Task<Result<void>> suspend_queues(std::string scope, std::string group, std::set<std::string> topics);
 
 private:
-    Answer ask_node(const ClusterMap& cluster, const ClusterMap::Node& node, Request request);
+    // Fails with kWrongHost once the node has lost `container`, or all of its containers.
+    Answer ask_node(std::int32_t node, Request request, std::optional<std::uint32_t> container = std::nullopt);
+    // Like ask_all(), and adds a trouble unless each partition of the topics has answered.
+    Task<records::KafkaGroups> ask_partitions(Request request, const std::set<std::string>& topics);
+    Answer retry_dead_records(Request request, std::set<std::string> topics);
     Answer list(const Caller& caller, Request request);
     Answer copy_offsets(Request request);
     Answer list_transactions(const Caller& caller, Request request);

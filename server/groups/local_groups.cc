@@ -79,14 +79,23 @@ records::KafkaGroup to_terms(const groups::GroupKey& key, const groups::Group& g
     return record;
 }
 
+// A check of settings that names topics is the dry run of a creation.
+bool creates_share_group(const GroupsRequest& request) {
+    return request.action() == GroupsRequest::CREATE_SHARE || (request.only_checks() && !request.topics().empty());
+}
+
+bool names_topic(const records::KafkaGroup& group, const std::string& name) {
+    return std::ranges::any_of(group.topics(), [&](const auto& topic) { return topic.name() == name; });
+}
+
 // The caller passes a copy of the group, because a refusal may come halfway.
 groups::Refusal change_group(groups::Group& group, const GroupsRequest& request, const groups::Context& context) {
     if (request.action() != GroupsRequest::RESET) {
         const groups::Refusal refusal =
             group.configure({request.settings().begin(), request.settings().end()}, context);
-        if (refusal || request.action() == GroupsRequest::CONFIGURE) return refusal;
+        if (refusal || !creates_share_group(request)) return refusal;
     }
-    if (request.action() == GroupsRequest::CREATE_SHARE || group.type() == groups::GroupType::kShare)
+    if (creates_share_group(request) || group.type() == groups::GroupType::kShare)
         return group.reset_starts(to_starts(request.topics()), context);
     std::vector<groups::OffsetEdit> edits;
     for (const auto& topic : request.topics()) {
@@ -184,6 +193,7 @@ void LocalGroups::start() {
 Task<void> LocalGroups::close() {
     gate_.shut();
     closing_.notify_all();
+    co_await nodes_.close();
     co_await gate_.close();
 }
 
@@ -237,10 +247,12 @@ Task<void> LocalGroups::add_lags(records::KafkaGroup& group) {
     TopicEnds ends{shared_, *this};
     for (const auto& topic : group.topics()) ends.want({group.scope(), topic.name(), topic.id()});
     co_await ends.load(Deadline::after(shared_.main.clock, kLagLimit));
+    std::map<std::string, std::uint64_t> deleted;
     for (auto& topic : std::exchange(*group.mutable_topics(), {})) {
         const TopicEnds::Found& found = ends.find({group.scope(), topic.name(), topic.id()});
         const bool is_shared = group.nonce() != 0;
         if (!is_shared) check_measurable(group, found, topic.id());
+        if (found.is_deleted && is_shared) deleted[topic.name()] = topic.id();
         if (found.is_deleted) continue;
         // A share group reads added partitions from their beginning, and only its queues know the lag.
         std::set<std::int32_t> known;
@@ -256,6 +268,14 @@ Task<void> LocalGroups::add_lags(records::KafkaGroup& group) {
         }
         group.add_topics()->Swap(&topic);
     }
+    if (!deleted.empty()) co_await shared_.topics.refresh();
+    for (const auto& [name, id] : deleted) co_await add_successor(group, name, id);
+}
+
+Task<void> LocalGroups::add_successor(records::KafkaGroup& group, std::string name, std::uint64_t deleted_id) {
+    if (names_topic(group, name)) co_return;
+    const Result<TopicHandle> topic = co_await shared_.topics.find(group.scope(), name);
+    if (topic && (*topic)->id != deleted_id) add_named(group, (*topic)->id, name);
 }
 
 // It walks the groups twice, because a copy of their offsets would take more memory than they do.
@@ -280,11 +300,14 @@ Task<records::KafkaGroups> LocalGroups::list(std::string scope, std::chrono::sec
     };
     for (Loop* const loop : shared_.loops) (void)co_await on_loop(*loop, look);
     co_await ends.load(Deadline::after(shared_.main.clock, limit));
+    std::vector<std::tuple<records::KafkaGroup*, std::string, std::uint64_t>> deleted;
     const auto add = [&](const groups::GroupKey& key, const groups::Group& group) {
         records::KafkaGroup& record = *all.add_groups() = to_summary(key, group);
+        if (const auto target = group.settings().find(groups::kDeadLettersSetting); target != group.settings().end())
+            (*record.mutable_settings())[target->first] = target->second;
         for (const auto& [id, starts] : group.starts()) {
             if (ends.find({key.scope, starts.name, id}).is_deleted)
-                orphans.emplace(key.scope, key.id, id);
+                deleted.emplace_back(&record, starts.name, id);
             else
                 add_named(record, id, starts.name);
         }
@@ -307,6 +330,11 @@ Task<records::KafkaGroups> LocalGroups::list(std::string scope, std::chrono::sec
             co_await on_loop(*loop, [&](Subrequest& subrequest) { return visit_loop_groups(subrequest, scope, add); });
         if (failure) all.add_troubles(unavailable_groups(failure).detail());
     }
+    // A share group keeps a deleted topic for its name, until it has starts in a later one.
+    for (const auto& [group, name, id] : deleted) {
+        if (names_topic(*group, name)) orphans.emplace(group->scope(), group->id(), id);
+    }
+    for (const auto& [group, name, id] : deleted) co_await add_successor(*group, name, id);
     co_return all;
 }
 
@@ -358,9 +386,12 @@ Task<Result<records::KafkaGroups>> LocalGroups::answer(GroupsRequest request) {
     if (request.action() == GroupsRequest::SUBSCRIBERS) co_return co_await find_subscribers(std::move(request));
     if (request.action() == GroupsRequest::ABORT_TRANSACTION)
         co_return co_await abort_transaction({request.scope(), request.group(), true});
-    if (request.action() == GroupsRequest::QUEUES || request.action() == GroupsRequest::REFRESH_QUEUES)
+    if (request.action() == GroupsRequest::QUEUES || request.action() == GroupsRequest::REFRESH_QUEUES ||
+        request.action() == GroupsRequest::RETRY_QUEUES)
         co_return co_await queues_->describe(std::move(request));
     if (request.action() == GroupsRequest::FIND_OLD_KEYS) co_return co_await queues_->find_old_keys(std::move(request));
+    if (request.action() == GroupsRequest::RETRY)
+        co_return Error{ErrorCode::kInvalidArgument, "no node forwards RETRY"};
     std::set<Orphan> orphans;
     records::KafkaGroups reply;
     if (request.action() == GroupsRequest::LIST) co_return co_await list(request.scope(), kLagLimit, orphans);
@@ -387,7 +418,7 @@ Task<Result<records::KafkaGroups>> LocalGroups::answer(GroupsRequest request) {
     bool is_taken = false;
     groups::Refusal refusal;
     const auto step = [&](groups::Group& group, const groups::Context& context) {
-        is_taken = request.action() == GroupsRequest::CREATE_SHARE && !group.is_unused();
+        is_taken = creates_share_group(request) && !group.is_unused();
         if (changes && !is_taken) {
             groups::Group trial = group;
             if (!trial.exists()) trial.claim(request.owner());
@@ -457,8 +488,7 @@ Task<void> LocalGroups::sweep() {
             if (!suspects.contains({scope, id, topic_id})) continue;
             const auto forget = [topic = topic_id](groups::Group& group, const groups::Context&) {
                 group.forget_topic(topic);
-                if (topic == 0 && group.offsets().empty() && group.starts().empty() && group.pending().empty())
-                    (void)group.remove();
+                if (topic == 0 && group.offsets().empty() && group.pending().empty()) (void)group.remove();
                 return Code::kNone;
             };
             if (!co_await run({scope, id}, RequestKind::kFrees, forget)) break;

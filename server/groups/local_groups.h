@@ -21,6 +21,7 @@
 #include "proto/records/kafka_groups.pb.h"
 #include "proto/records/topic_calls.pb.h"
 #include "server/groups/coordinators.h"
+#include "server/groups/node_calls.h"
 #include "server/groups/queue_statuses.h"
 
 namespace millrace::kafka::group_service {
@@ -35,6 +36,7 @@ public:
     // Call this before all else.
     void set_queues(QueueStatuses& queues) { queues_ = &queues; }
     QueueStatuses& queues() const { return *queues_; }
+    NodeCalls& nodes() { return nodes_; }
     void start();
     Task<void> close();
 
@@ -60,6 +62,8 @@ private:
     Task<Result<records::KafkaGroups>> store_copied(records::KafkaGroupsRequest request);
     // Leaves out deleted topics.
     Task<void> add_lags(records::KafkaGroup& group);
+    // A share group reads its topics by name. So this adds the topic that has replaced a deleted one, if it is missing.
+    Task<void> add_successor(records::KafkaGroup& group, std::string name, std::uint64_t deleted_id);
     Task<Result<records::KafkaGroups>> find_time(records::KafkaGroupsRequest request);
     Task<records::KafkaGroups> find_subscribers(records::KafkaGroupsRequest request);
     Task<std::string> find_damage();
@@ -79,6 +83,7 @@ private:
     static void publish_transactions(std::size_t open, groups::Time oldest);
 
     Shared& shared_;
+    NodeCalls nodes_{shared_};
     QueueStatuses* queues_ = nullptr;
     Permits listings_{2};  // each walks all offsets
     std::string damage_;

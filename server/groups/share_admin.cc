@@ -4,6 +4,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/feature_level.h"
+#include "common/base/text.h"
 #include "server/groups/group_admin.h"
 
 namespace millrace::kafka::group_service {
@@ -93,6 +95,55 @@ Task<Result<void>> GroupAdmin::refresh_queues(std::string scope, std::string gro
     co_return Error{ErrorCode::kUnavailable,
                     "the group has changed, but some of its queues may learn of it only later: " + all.troubles(0),
                     Fate::kUnknown};
+}
+
+Task<records::KafkaGroups> GroupAdmin::ask_partitions(Request request, const std::set<std::string>& topics) {
+    request.clear_topics();
+    for (const std::string& name : topics) request.add_topics()->set_name(name);
+    co_await shared_.topics.refresh();
+    records::KafkaGroups all = co_await ask_all(request);
+    std::set<groups::PartitionKey> answered;
+    for (const records::KafkaQueue& queue : all.queues()) answered.insert({queue.topic_id(), queue.index()});
+    for (const std::string& name : topics) {
+        const Result<TopicHandle> topic = co_await shared_.topics.find(request.scope(), name);
+        if (!topic && !topic.error().is(ErrorCode::kNotFound) && !topic.error().is(ErrorCode::kInUse))
+            all.add_troubles(topic.error().detail());
+        for (std::int32_t index = 0; topic && index < std::ssize((*topic)->partitions); ++index) {
+            if (all.troubles().empty() && !answered.contains({(*topic)->id, index}))
+                all.add_troubles("partition " + std::to_string(index) + " of topic " + name + " does not answer");
+        }
+    }
+    co_return all;
+}
+
+Task<Result<void>> GroupAdmin::suspend_queues(std::string scope, std::string group, std::set<std::string> topics) {
+    if (topics.empty()) co_return ok();
+    Request request;
+    request.set_action(Request::QUEUES);
+    request.set_scope(scope);
+    request.set_group(group);
+    request.set_holds(true);
+    const records::KafkaGroups all = co_await ask_partitions(std::move(request), topics);
+    std::uint64_t locks = 0;
+    for (const records::KafkaQueue& queue : all.queues()) locks += static_cast<std::uint64_t>(queue.locked());
+    if (locks == 0 && all.troubles().empty()) co_return ok();
+    (void)co_await refresh_queues(std::move(scope), std::move(group));
+    if (locks == 0)
+        co_return Error{ErrorCode::kUnavailable,
+                        "workers may hold records, because " + all.troubles(0) + ". Try again, or force the change"};
+    co_return Error{ErrorCode::kFailedPrecondition,
+                    "workers hold " + counted(locks, "record") +
+                        " of the share group. Stop them, and wait until their locks have ended, or force the change"};
+}
+
+GroupAdmin::Answer GroupAdmin::retry_dead_records(Request request, std::set<std::string> topics) {
+    if (!allows(shared_.loops.front()->shard.commons().options.level(), feature::kQueueAccounts))
+        co_return Error{ErrorCode::kFailedPrecondition,
+                        "queues remember their dead records only after 'millrace cluster finish-upgrade'"};
+    request.set_action(Request::RETRY_QUEUES);
+    records::KafkaGroups all = co_await ask_partitions(std::move(request), topics);
+    all.clear_queues();
+    co_return all;
 }
 
 }  // namespace millrace::kafka::group_service

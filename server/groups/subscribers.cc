@@ -16,14 +16,13 @@ Task<records::KafkaGroups> LocalGroups::find_subscribers(records::KafkaGroupsReq
         const auto setting = settings.find(groups::kSubscriberSetting);
         if (setting == settings.end() || setting->second != "true") return;
         for (const records::KafkaGroup::Topic& asked : request.topics()) {
-            const auto starts = group.starts().find(asked.id());
-            if (starts == group.starts().end()) continue;
+            if (!group.reads(asked.name())) continue;
             records::KafkaGroup& record = *all.add_groups();
             record.set_scope(key.scope);
             record.set_id(key.id);
             record.set_type("share");
             record.add_topics()->set_id(asked.id());
-            record.mutable_topics(0)->set_name(starts->second.name);
+            record.mutable_topics(0)->set_name(asked.name());
         }
     };
     const auto visit = [&](groups::Coordinator& one) { return one.visit(request.scope(), add); };
@@ -45,6 +44,11 @@ Task<records::KafkaGroups> LocalGroups::find_subscribers(records::KafkaGroupsReq
 }
 
 GroupAdmin::Answer GroupAdmin::find_subscribers(Request request) {
+    // A group reads its topics by name.
+    for (records::KafkaGroup::Topic& asked : *request.mutable_topics()) {
+        MR_CO_TRY(const TopicHandle topic, co_await shared_.topics.find(request.scope(), to_topic_id(asked.id())));
+        asked.set_name(topic->name);
+    }
     const ClusterMap cluster = shared_.options.cluster();
     records::KafkaGroups all = co_await ask_all(std::move(request));
     const std::set<std::uint32_t> answered{all.containers().begin(), all.containers().end()};

@@ -105,10 +105,8 @@ Task<void> TopicEnds::ask(const ClusterMap& cluster, Question& question, Deadlin
     if (question.node->id == cluster.self) {
         reply = co_await of_this_node(question.request);
     } else {
-        const std::unique_ptr<rpc::Channel> channel = shared_.options.channel(question.node->controller);
-        const Result<std::string> bytes = co_await channel->call(std::string{proto::kKafkaGroupsMethod},
-                                                                 question.request.SerializeAsString(), deadline);
-        co_await channel->close();
+        const Result<std::string> bytes = co_await local_.nodes().call(question.node->id, proto::kKafkaGroupsMethod,
+                                                                       question.request.SerializeAsString(), deadline);
         if (!bytes || !reply.ParseFromString(*bytes) || reply.ends_size() != question.request.partitions_size())
             co_return;
     }

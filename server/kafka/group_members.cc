@@ -241,7 +241,9 @@ Task<DeleteGroupsResponse> serve(Exchange& exchange, DeleteGroupsRequest request
             has_queues = !group.starts().empty();
             return group.remove();
         };
-        result.error_code = exchange.note(co_await delete_in_group(exchange, result.group_id, step));
+        Failure failure = co_await refuse_while_locked(exchange, result.group_id);
+        if (!failure) failure = co_await delete_in_group(exchange, result.group_id, step);
+        result.error_code = exchange.note(failure);
         // A node that misses this finds out by itself.
         if (has_queues && result.error_code == Code::kNone) (void)co_await notify_queues(exchange, result.group_id);
         co_return ok();

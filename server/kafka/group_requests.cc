@@ -92,6 +92,26 @@ Task<Failure> run_on_group(Exchange& exchange, std::string id, GroupUse use, Gro
     co_return failure;
 }
 
+Task<Failure> refuse_while_locked(Exchange& exchange, std::string id, std::optional<std::vector<std::string>> topics) {
+    std::set<std::string> names;
+    const auto look = [&](groups::Group& group, const groups::Context&, groups::Ticket) {
+        // The change itself refuses a group with members, whose work must not pause for that.
+        if (group.size() > 0) return;
+        for (const auto& [topic_id, topic] : group.starts()) {
+            if (!topics || std::ranges::count(*topics, topic.name) > 0) names.insert(topic.name);
+        }
+    };
+    if (Failure failure = co_await run_on_group(exchange, id, {.needs_owner = NeedsOwner::kAlways}, look))
+        co_return failure;
+    if (names.empty()) co_return Failure{};
+    const auto suspend = [&] { return exchange.port().admin.suspend_queues(exchange.caller().scope, id, names); };
+    const Result<void> done = co_await on(exchange.shared().main.executor, suspend);
+    if (done) co_return Failure{};
+    co_return Failure{
+        done.error().is(ErrorCode::kUnavailable) ? Code::kCoordinatorLoadInProgress : Code::kNonEmptyGroup,
+        done.error().detail() + " with 'millrace group'"};
+}
+
 Task<Failure> delete_in_group(Exchange& exchange, std::string id, std::function<Code(groups::Group&)> remove) {
     if (Failure refused = check_group(exchange, id, false)) co_return refused;
     Failure failure;

@@ -44,6 +44,10 @@ Task<Failure> run_on_group(Exchange& exchange, std::string id, GroupUse use, Gro
                            std::optional<groups::Reply>* reply = nullptr);
 // Like run_on_group(), for a step that deletes something and so enters the audit log.
 Task<Failure> delete_in_group(Exchange& exchange, std::string id, std::function<Code(groups::Group&)> remove);
+// Call this before a reset or a deletion in these topics of a share group, or in all. It refuses while a lock holds,
+// and otherwise keeps the queues from locking until notify_queues(). It passes any other group.
+Task<Failure> refuse_while_locked(Exchange& exchange, std::string id,
+                                  std::optional<std::vector<std::string>> topics = std::nullopt);
 // Ends the connection without a reply, because the request may have been delayed into a later transaction.
 void refuse_old_connection(Exchange& exchange);
 // Translates an error of the call kafkaGroups.

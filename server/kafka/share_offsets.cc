@@ -112,11 +112,12 @@ Task<Failure> alter_share_offsets(Exchange& exchange, const AlterShareGroupOffse
         }
     }
     if (starts.empty()) co_return Failure{};
+    if (Failure failure = co_await refuse_while_locked(exchange, id, names)) co_return failure;
     groups::Refusal refusal;
     const auto reset = [&](groups::Group& group, const groups::Context& context, groups::Ticket) {
         // The other partitions of a new topic start where the settings say.
         for (auto& [topic_id, topic] : starts) {
-            if (!group.starts().contains(topic_id)) topic.partitions.merge((*usual)[topic_id].partitions);
+            if (!group.reads(topic.name)) topic.partitions.merge((*usual)[topic_id].partitions);
         }
         refusal = group.reset_starts(starts, context);
     };
@@ -176,13 +177,19 @@ Task<DeleteShareGroupOffsetsResponse> serve(Exchange& exchange, DeleteShareGroup
         if (group.type() != groups::GroupType::kShare) return Code::kGroupIdNotFound;
         if (group.size() > 0) return Code::kNonEmptyGroup;
         for (auto& one : response.responses) {
-            const std::uint64_t topic_id = from_topic_id(one.topic_id);
-            if (one.error_code == Code::kNone && !group.starts().contains(topic_id))
+            if (one.error_code != Code::kNone && one.error_code != Code::kUnknownTopicOrPartition) continue;
+            if (one.error_code == Code::kNone && !group.reads(one.topic_name))
                 one.error_code = Code::kUnknownTopicOrPartition;
-            group.forget_topic(topic_id);
+            // This includes deleted topics, whose names the group has kept.
+            for (const auto& [topic_id, topic] : groups::Starts{group.starts()}) {
+                if (topic.name == one.topic_name) group.forget_topic(topic_id);
+            }
         }
         return Code::kNone;
     };
+    std::vector<std::string> names;
+    for (const auto& one : response.responses) names.push_back(one.topic_name);
+    if (!failure) failure = co_await refuse_while_locked(exchange, request.group_id, std::move(names));
     if (!failure) failure = co_await delete_in_group(exchange, request.group_id, remove);
     // A node that misses this finds out by itself.
     if (!failure) (void)co_await notify_queues(exchange, request.group_id);

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/runtime/mutant.h"
+#include "common/runtime/rare.h"
 
 namespace millrace::kafka::queue_service {
 namespace {
@@ -32,6 +33,7 @@ QueueHandle LiveQueues::find(const groups::GroupKey& key) const {
 }
 
 QueueHandle LiveQueues::open(const QueueName& name, Failure& failure) {
+    MR_PROBE("queues.visited");
     const groups::GroupKey key = key_of(name);
     if (QueueHandle running = find(key)) return running;
     const auto fail = [&failure](Failure why) {
@@ -98,6 +100,13 @@ Task<void> LiveQueue::run() {
 
 void LiveQueue::notify() {
     if (!std::exchange(is_notified_, true)) notified_.notify_all();
+    if (const auto observer = observer_.lock()) observer->on_change(*key_.queue, QueueObserver::State::kBusy);
+}
+
+void LiveQueue::observe(const std::shared_ptr<QueueObserver>& observer) {
+    if (observer_.lock() == observer) return;
+    observer_ = observer;
+    notify();
 }
 
 std::int64_t LiveQueue::wall_ms() const {
@@ -169,7 +178,8 @@ MonotonicTime LiveQueue::maintain() {
     else if (may_grow_ && !is_linked() && window_->filled() >= readable_end_)
         topics::Partitions::wait(*container_, partition().name, *this);
     if (is_busy() || queue_->locked() > 0) until = std::min(until, time + kMaintenanceEvery);
-    for (const MonotonicTime next : {read_at_, top_up_at_, old_keys_at_, write_at_, held_until_, log_drops()}) {
+    for (const MonotonicTime next :
+         {read_at_, top_up_at_, old_keys_at_, write_at_, held_until_, suspended_until_, log_drops()}) {
         if (next > time) until = std::min(until, next);
     }
     return until;
@@ -178,6 +188,11 @@ MonotonicTime LiveQueue::maintain() {
 void LiveQueue::wake_waiters() {
     const auto wake = [](Waiter* one) { one->subrequest->wake(); };
     watchers_.clear_and_dispose(wake);
+    if (const auto observer = observer_.lock()) {
+        using enum QueueObserver::State;
+        const bool is_idle = is_open() && is_current() && !is_notified_;
+        observer->on_change(*key_.queue, ready() > 0 || failure() ? kReady : is_idle ? kIdle : kBusy);
+    }
     if (now() >= promised_until_) promised_ = 0;
     if (waiters_.empty()) return;
     if (failure()) return waiters_.clear_and_dispose(wake);
@@ -212,7 +227,7 @@ Failure LiveQueue::failure() const {
 
 std::size_t LiveQueue::ready() const {
     const std::size_t records = is_open() ? window_->ready() : 0;
-    return records == 0 || now() < held_until_ || failure() ? 0 : records;
+    return records == 0 || now() < std::max(held_until_, suspended_until_) || failure() ? 0 : records;
 }
 
 Task<Failure> LiveQueue::step(Subrequest& subrequest, Deadline deadline, container::Dependency& on,

@@ -50,6 +50,17 @@ private:
     Gate gate_;
 };
 
+// Learns of each change in the readiness of queues.
+class QueueObserver {
+public:
+    // A busy queue may soon have ready records. One that fails counts as ready.
+    enum class State : std::uint8_t { kIdle, kBusy, kReady };
+    virtual void on_change(groups::PartitionKey partition, State state) = 0;
+
+protected:
+    ~QueueObserver() = default;
+};
+
 class LiveQueue final : container::WaitingReader {
 public:
     using Outcome = groups::Window::Outcome;
@@ -112,6 +123,10 @@ public:
     void enlist(Waiter& waiter) { waiters_.push_back(waiter); }
     // This one is woken by any change.
     void watch(Waiter& waiter) { watchers_.push_back(waiter); }
+    // It replaces any other observer, and soon learns the present state.
+    void observe(const std::shared_ptr<QueueObserver>& observer);
+    // No record is ready until then, or until the group has answered after catch_up(true).
+    void suspend(MonotonicTime until) { suspended_until_ = until; }
 
     // Calls `step` once the queue is open and the log has room, and appends what it has changed. A client may see the
     // result once `on` is settled. After a failure, `step` has not run.
@@ -270,6 +285,8 @@ private:
     std::int64_t unlogged_deleted_ = 0;
     MonotonicTime log_at_{};
 
+    std::weak_ptr<QueueObserver> observer_;
+    MonotonicTime suspended_until_{};
     bool has_ended_ = false;
     bool is_notified_ = false;
     Signal notified_;

@@ -42,13 +42,14 @@ std::int64_t bytes_in_prelude(Record record) {
 }  // namespace
 
 Task<void> LiveQueue::ask() {
-    must_ask_ = false;
+    const MonotonicTime suspension = std::exchange(must_ask_, false) && window_ ? suspended_until_ : MonotonicTime{};
     co_await coordinator_->wait_until_loaded(now() + kStepLimit);
     if (is_over()) co_return;
     if (coordinator_->is_loaded()) {
         const QueueService::Terms terms = co_await service_.ask_terms(name_.scope, name_.group);
         if (is_over()) co_return;
         terms_failure_ = accept(*terms);
+        if (!terms_failure_ && suspended_until_ == suspension) suspended_until_ = {};
     } else {
         const std::optional<Error>& trouble = coordinator_->trouble();
         terms_failure_ = {Code::kKafkaStorageError,
@@ -67,7 +68,7 @@ Failure LiveQueue::accept(const Result<ShareTerms>& terms) {
     if (!terms && !terms.error().is(ErrorCode::kNotFound))
         return {Code::kKafkaStorageError, "the group's coordinator does not answer: " + terms.error().detail()};
     const topics::PartitionView view{*container_, partition().name};
-    const std::optional<groups::Reset> reset = terms ? terms->reset_of(*key_.queue) : std::nullopt;
+    const std::optional<groups::Reset> reset = terms ? terms->reset_of(*key_.queue, name_.topic->name) : std::nullopt;
     groups::Queue* stored = coordinator_->find_queue(key_);
     // A recovery may have lost the group, or its newest state.
     const bool is_recovered = stored != nullptr && stored->head().recoveries != coordinator_->recoveries();

@@ -18,11 +18,14 @@ constexpr std::chrono::seconds kOwnerReplyLimit{8};
 // The workers that a watch has woken get this long to take their records, before it wakes more.
 constexpr std::chrono::milliseconds kWokenPause{5};
 constexpr std::chrono::milliseconds kWatchRetryPause{100};
+// As long as a usual lock.
+constexpr std::chrono::seconds kAbandonLimit{30};
 // The controller's own calls need the other places.
 constexpr std::size_t kWaitingWorkersMax = rpc::kMaxRunningCalls / 2;
 constexpr std::size_t kWorkerGroupBytes = 512;
 
-Result<void> check_queue_request(const records::QueueRequest& request) {
+// Returns the receipts.
+Result<std::vector<Receipt>> check_queue_request(const records::QueueRequest& request) {
     using Request = records::QueueRequest;
     const auto bad = [](std::string why) { return Error{ErrorCode::kInvalidArgument, std::move(why)}; };
     MR_TRY_VOID(check_user_name("scope", request.scope()));
@@ -33,23 +36,37 @@ Result<void> check_queue_request(const records::QueueRequest& request) {
         return bad("the limit must be 1 to 1,000 records");
     if (request.action() == Request::REST && request.items_size() != 1) return bad("the request needs one receipt");
     if (request.items_size() > proto::kQueueRecordsMax) return bad("one call settles at most 1,000 receipts");
-    std::set<std::string_view> seen;
+    if (request.action() == Request::ABANDON && request.holder() == 0) return bad("the request needs a holder");
+    const auto refuse = [&](std::size_t index, const char* why) {
+        return bad("nothing is settled, because receipt " + std::to_string(index + 1) + why);
+    };
+    std::vector<Receipt> receipts;
+    receipts.reserve(static_cast<std::size_t>(request.items_size()));
     for (const Request::Item& item : request.items()) {
-        const std::string which = "nothing is settled, because receipt " + std::to_string(seen.size() + 1);
-        if (!Receipt::parse(item.receipt())) return bad(which + " is not one that a take has returned");
-        if (!seen.insert(item.receipt()).second) return bad(which + " repeats an earlier one");
-        if (request.action() == Request::SETTLE && (item.verdict() < 1 || item.verdict() > 4))
-            return bad(which + " has an unknown verdict");
+        const std::optional<Receipt> receipt = Receipt::parse(item.receipt());
+        if (!receipt) return refuse(receipts.size(), " is not one that a take has returned");
+        if (request.action() != Request::REST && (item.verdict() < 1 || item.verdict() > 4))
+            return refuse(receipts.size(), " has an unknown verdict");
+        receipts.push_back(*receipt);
     }
-    return ok();
+    // Receipts in the order of their take need no search for repetitions.
+    if (std::ranges::adjacent_find(receipts, std::greater_equal{}, &Receipt::offset) == receipts.end()) return receipts;
+    for (std::set<std::string_view> seen; const Request::Item& item : request.items()) {
+        if (!seen.insert(item.receipt()).second) return refuse(seen.size(), " repeats an earlier one");
+    }
+    return receipts;
 }
 
-std::optional<ContainerId> container_of_receipt(const std::vector<TopicHandle>& topics,
-                                                const records::QueueRequest::Item& item) {
-    const Receipt receipt = Receipt::parse(item.receipt()).value();
-    const auto topic = std::ranges::find(topics, receipt.topic, &Topic::name);
-    if (topic == topics.end() || receipt.index >= std::ssize((*topic)->partitions)) return std::nullopt;
-    return (*topic)->partitions[static_cast<std::size_t>(receipt.index)].container;
+std::vector<std::optional<ContainerId>> containers_of_receipts(const std::vector<TopicHandle>& topics,
+                                                               const std::vector<Receipt>& receipts) {
+    std::vector<std::optional<ContainerId>> containers(receipts.size());
+    for (auto container = containers.begin(); const Receipt& receipt : receipts) {
+        const auto topic = std::ranges::find(topics, receipt.topic, &Topic::name);
+        if (topic != topics.end() && receipt.index < std::ssize((*topic)->partitions))
+            *container = (*topic)->partitions[static_cast<std::size_t>(receipt.index)].container;
+        ++container;
+    }
+    return containers;
 }
 
 Error refuse_worker(const Caller& caller, const std::string& group, const std::string& needs) {
@@ -63,7 +80,7 @@ Error refuse_worker(const Caller& caller, const std::string& group, const std::s
 
 Task<void> QueueCalls::close() {
     gate_.shut();
-    for (const auto& [address, channel] : std::exchange(channels_, {})) co_await channel->close();
+    co_await nodes_.close();
     co_await gate_.close();
     co_await work_.close();
 }
@@ -77,12 +94,12 @@ Task<Result<std::string>> QueueCalls::handle(rpc::Request call) {
     Request request;
     if (!request.ParseFromString(call.body) || !Request::Action_IsValid(request.action()))
         co_return Error{ErrorCode::kInvalidArgument, "the request is not a QueueRequest"};
-    MR_CO_TRY_VOID(check_queue_request(request));
+    MR_CO_TRY(const std::vector<Receipt> receipts, check_queue_request(request));
     caller.scope = request.scope();
     if (!request.topics().empty()) {
         if (caller.identity && !caller.identity->node)
             co_return refuse_worker(caller, request.group(), "to be a node to forward a call");
-        co_return (co_await work_.answer(std::move(request))).SerializeAsString();
+        co_return (co_await work_.answer(request)).SerializeAsString();
     }
     const std::string resource = group_resource(request.scope(), request.group());
     if (const Permission needed = shared_.options.to_use_groups; !caller.may(needed, resource))
@@ -96,20 +113,24 @@ Task<Result<std::string>> QueueCalls::handle(rpc::Request call) {
         request.action() != Request::SETTLE && workers->asked_at + kGroupTopicsLifeMax < shared_.main.clock.now();
     MR_CO_TRY(Topics topics, co_await admit(caller, workers, request, is_outdated));
     if (request.action() == Request::WAIT) co_return (co_await wait(workers, topics, request)).SerializeAsString();
-    if (request.action() == Request::TAKE) {
-        Reply reply = co_await take(topics, request);
-        if (reply.records().empty() && !reply.trouble().empty()) {
-            // The group or its topic may be gone.
-            MR_CO_TRY_VOID(co_await admit(caller, workers, request, true));
-        }
+    if (request.action() == Request::ABANDON || request.action() == Request::REPORT) {
+        const Reply reply = co_await ask_owners(*workers, topics, request);
+        if (!reply.trouble().empty() && request.action() == Request::ABANDON) abandon(workers, topics, request);
         co_return reply.SerializeAsString();
     }
+    Containers containers = containers_of_receipts(topics, receipts);
     // The node that has issued a receipt may know of a newer topic or partition.
-    const auto is_known = [&](const Request::Item& item) { return container_of_receipt(topics, item).has_value(); };
-    if (!std::ranges::all_of(request.items(), is_known)) {
+    if (std::ranges::count(containers, std::optional<ContainerId>{}) > 0) {
         MR_CO_TRY(topics, co_await admit(caller, workers, request, true));
+        containers = containers_of_receipts(topics, receipts);
     }
-    co_return (co_await follow_receipts(topics, request)).SerializeAsString();
+    if (request.action() != Request::TAKE)
+        co_return (co_await follow_receipts(request, containers)).SerializeAsString();
+    const Reply reply = co_await take(workers, topics, request, containers);
+    // The group or its topic may be gone.
+    if (reply.records().empty() && !reply.trouble().empty())
+        MR_CO_TRY_VOID(co_await admit(caller, workers, request, true));
+    co_return reply.SerializeAsString();
 }
 
 Task<Result<void>> QueueCalls::learn_topics(WorkerGroupHandle workers, Request request) {
@@ -120,17 +141,21 @@ Task<Result<void>> QueueCalls::learn_topics(WorkerGroupHandle workers, Request r
     const Result<ShareTerms> terms = co_await ask_share_terms(shared_, admin_, request.scope(), request.group());
     // The queues work on while the group's coordinator is away.
     if (!terms && !terms.error().is(ErrorCode::kNotFound)) co_return workers->topics.empty() ? terms.error() : ok();
-    workers->topics.clear();
-    workers->topic_ids.clear();
     if (!terms) {
+        workers->topics.clear();
         co_return Error{ErrorCode::kNotFound, "share group '" + request.scope() + "/" +
                                                   escaped_group_id(request.group()) +
                                                   "' does not exist; make it with 'millrace group create --share'"};
     }
+    // The group keeps the names of deleted topics, and each search for one asks the metadata store.
+    std::set<std::string> names;
     for (const auto& [id, topic] : terms->topics) {
-        workers->topics.push_back(topic.name);
-        workers->topic_ids.insert(id);
+        const Result<TopicHandle> found = co_await shared_.topics.find(request.scope(), topic.name);
+        const bool is_gone = !found && (found.error().is(ErrorCode::kNotFound) || found.error().is(ErrorCode::kInUse));
+        if (found || (!is_gone && (workers->topics.empty() || workers->topics.contains(topic.name))))
+            names.insert(topic.name);
     }
+    workers->topics = std::move(names);
     co_return ok();
 }
 
@@ -149,65 +174,84 @@ Task<Result<QueueCalls::Topics>> QueueCalls::admit(const Caller& caller, WorkerG
     }
     Topics topics;
     request.clear_topics();
-    for (const std::string& name : std::vector{workers->topics}) {
+    for (const std::string& name : std::set{workers->topics}) {
         // The message must not name the topic.
         if (!may_read_topic(caller, request.scope(), name))
             co_return refuse_worker(caller, request.group(), "READ on every topic of the group");
         const Result<TopicHandle> topic = co_await shared_.topics.find(request.scope(), name);
         if (!topic && (topic.error().is(ErrorCode::kNotFound) || topic.error().is(ErrorCode::kInUse))) continue;
         if (!topic) co_return topic.error();
-        if (!workers->topic_ids.contains((*topic)->id)) continue;
         topics.push_back(*topic);
         request.add_topics(name);
     }
     if (!topics.empty()) co_return topics;
     if (!afresh) co_return co_await admit(caller, workers, request, true);
-    co_return Error{ErrorCode::kNotFound, "the share group has no topic; add one with 'millrace group reset --stream'"};
+    co_return Error{ErrorCode::kNotFound,
+                    "the share group has no topic; create it again, or add one with 'millrace group reset --stream'"};
 }
 
-std::vector<std::int32_t> QueueCalls::owners_of(const Topics& topics, Reply& reply) const {
+std::vector<std::int32_t> QueueCalls::owners_of(WorkerGroup& workers, const Topics& topics, Reply& reply) const {
+    if (workers.placed != topics) {
+        workers.placed = topics;
+        workers.containers.clear();
+        for (const TopicHandle& topic : topics) {
+            for (const Topic::Partition& one : topic->partitions) workers.containers.insert(one.container.number());
+        }
+    }
     const ClusterMap cluster = shared_.options.cluster();
     std::vector<std::int32_t> owners;
-    for (const TopicHandle& topic : topics) {
-        for (const Topic::Partition& partition : topic->partitions) {
-            const ClusterMap::Node* const node = cluster.server_of(partition.container.number());
-            if (node == nullptr)
-                reply.set_trouble("a partition of topic " + topic->name + " has no node now; try again");
-            if (node == nullptr || std::ranges::count(owners, node->id) > 0) continue;
-            owners.push_back(node->id);
-            std::swap(owners.back(), owners[shared_.main.random.between(0, owners.size())]);
-        }
+    for (const std::uint32_t container : workers.containers) {
+        const ClusterMap::Node* const node = cluster.server_of(container);
+        if (node == nullptr) reply.set_trouble("a partition of the group has no node now; try again");
+        if (node == nullptr || std::ranges::count(owners, node->id) > 0) continue;
+        owners.push_back(node->id);
+        std::swap(owners.back(), owners[shared_.main.random.between(0, owners.size())]);
     }
     return owners;
 }
 
-Task<records::QueueReply> QueueCalls::ask_node(std::int32_t id, Request request) {
-    const ClusterMap cluster = shared_.options.cluster();
-    if (id == cluster.self) co_return co_await work_.answer(std::move(request));
-    Result<std::string> bytes = Error{ErrorCode::kUnavailable, "it has left"};
-    if (const auto node = std::ranges::find(cluster.nodes, id, &ClusterMap::Node::id);
-        node != cluster.nodes.end() && !gate_.closed()) {
-        const std::string address = node->controller.to_string();
-        if (!channels_.contains(address)) channels_[address] = shared_.options.channel(node->controller);
-        const std::shared_ptr<rpc::Channel> channel = channels_[address];
-        bytes = co_await channel->call(std::string{proto::kKafkaQueuesMethod}, request.SerializeAsString(),
-                                       Deadline::after(shared_.main.clock, kOwnerReplyLimit));
-        if (!bytes) std::erase_if(channels_, [&](const auto& one) { return one.second == channel; });
-        if (channel.use_count() == 1) co_await channel->close();
-    }
+Task<records::QueueReply> QueueCalls::ask_node(std::int32_t id, const Request& request) {
+    if (id == shared_.options.cluster().self) co_return co_await work_.answer(request);
+    const Result<std::string> bytes = co_await nodes_.call(id, proto::kKafkaQueuesMethod, request.SerializeAsString(),
+                                                           Deadline::after(shared_.main.clock, kOwnerReplyLimit));
     Reply reply;
     if (bytes && reply.ParseFromString(*bytes)) co_return reply;
     reply.Clear();
     reply.set_trouble("node " + std::to_string(id) + ": " +
                       (bytes ? "its reply is malformed" : bytes.error().detail()));
+    if (request.action() == Request::TAKE && (bytes || bytes.error().fate() == Fate::kUnknown)) reply.set_ready(1);
     co_return reply;
+}
+
+Task<records::QueueReply> QueueCalls::ask_owners(WorkerGroup& workers, const Topics& topics, const Request& request) {
+    Reply reply;
+    const auto ask = [&](std::int32_t node) -> Task<Result<void>> {
+        const Reply answer = co_await ask_node(node, request);
+        reply.MergeFrom(answer);
+        co_return ok();
+    };
+    (void)co_await for_each_at_once(owners_of(workers, topics, reply), ask);
+    co_return reply;
+}
+
+void QueueCalls::abandon(WorkerGroupHandle workers, Topics topics, Request request) {
+    request.set_action(Request::ABANDON);
+    request.clear_items();
+    gate_.spawn(shared_.main.executor, [this, workers, topics, request]() -> Task<void> {
+        Clock& clock = shared_.main.clock;
+        const MonotonicTime until = clock.now() + kAbandonLimit;
+        for (Backoff backoff{kWatchRetryPause, proto::kQueueWaitMax}; !gate_.closed() && clock.now() < until;) {
+            if ((co_await ask_owners(*workers, topics, request)).trouble().empty()) break;
+            co_await sleep_for(clock, backoff.next());
+        }
+    });
 }
 
 Task<records::QueueReply> QueueCalls::wait(WorkerGroupHandle workers, const Topics& topics, const Request& request) {
     Reply reply;
     if (waiting_ >= kWaitingWorkersMax) reply.set_trouble("too many workers wait at this node");
     if (waiting_ >= kWaitingWorkersMax || request.wait_ms() == 0) co_return reply;
-    for (const std::int32_t node : owners_of(topics, reply)) {
+    for (const std::int32_t node : owners_of(*workers, topics, reply)) {
         if (workers->watched.insert(node).second)
             gate_.spawn(shared_.main.executor,
                         [this, workers, node, request] { return watch(workers, node, request); });
@@ -242,9 +286,19 @@ Task<void> QueueCalls::watch(WorkerGroupHandle workers, std::int32_t node, Reque
     workers->watched.erase(node);
 }
 
-Task<records::QueueReply> QueueCalls::take(const Topics& topics, const Request& request) {
+Task<records::QueueReply> QueueCalls::take(WorkerGroupHandle workers, const Topics& topics, Request& request,
+                                           const Containers& containers) {
     Clock& clock = shared_.main.clock;
     Reply reply;
+    const std::vector<std::int32_t> owners = owners_of(*workers, topics, reply);
+    // Only a sole owner gets the verdicts with the take.
+    if (!containers.empty() && (owners.size() != 1 || !reply.trouble().empty() ||
+                                std::ranges::count(containers, std::optional<ContainerId>{}) > 0)) {
+        request.set_action(Request::SETTLE);
+        reply.MergeFrom(co_await follow_receipts(request, containers));
+        request.set_action(Request::TAKE);
+        request.clear_items();
+    }
     // The size is not known yet, so the call only waits for earlier debts.
     limits::Tenants* const tenants = shared_.loops.front()->shard.pressure().tenants;
     const std::shared_ptr<limits::Tenant> tenant = tenants != nullptr ? tenants->of(request.scope()) : nullptr;
@@ -254,8 +308,18 @@ Task<records::QueueReply> QueueCalls::take(const Topics& topics, const Request& 
         co_await sleep_until(clock, std::min(ready_at, clock.now() + kWatchRetryPause));
         co_return reply;
     }
-    for (const std::int32_t node : owners_of(topics, reply)) {
-        if (reply.records().empty()) reply.MergeFrom(co_await ask_node(node, request));
+    std::uint64_t holder = request.holder();
+    for (auto node = owners.begin(); node != owners.end() && reply.records().empty(); ++node) {
+        request.set_holder(holder != 0 ? holder : shared_.main.random.between(1, UINT64_MAX));
+        Reply answer = co_await ask_node(*node, request);
+        if (answer.ready() > 0) {
+            // Locks whose reply is lost would count at their end. The next owner needs another holder then.
+            abandon(workers, topics, request);
+            answer.clear_ready();
+            holder = 0;
+        }
+        reply.mutable_records()->Swap(answer.mutable_records());
+        reply.MergeFrom(answer);
     }
     std::uint64_t bytes = 0;
     for (const Reply::Record& one : reply.records()) bytes += one.size();
@@ -263,22 +327,24 @@ Task<records::QueueReply> QueueCalls::take(const Topics& topics, const Request& 
     co_return reply;
 }
 
-Task<records::QueueReply> QueueCalls::follow_receipts(const Topics& topics, const Request& request) {
+Task<records::QueueReply> QueueCalls::follow_receipts(const Request& request, const Containers& containers) {
     const ClusterMap cluster = shared_.options.cluster();
     Reply reply;
     std::map<std::int32_t, std::vector<int>> by_node;
     for (int i = 0; i < request.items_size(); ++i) {
-        const std::optional<ContainerId> place = container_of_receipt(topics, request.items(i));
+        const std::optional<ContainerId>& place = containers[static_cast<std::size_t>(i)];
         reply.add_outcomes(place ? Reply::UNKNOWN : Reply::LOST);
         if (const auto* const node = place ? cluster.server_of(place->number()) : nullptr)
             by_node[node->id].push_back(i);
     }
     const auto ask = [&](std::size_t index) -> Task<Result<void>> {
         const auto& [node, items] = *std::next(by_node.begin(), static_cast<std::ptrdiff_t>(index));
-        Request part = request;
-        part.clear_items();
-        for (const int i : items) *part.add_items() = request.items(i);
-        Reply answer = co_await ask_node(node, std::move(part));
+        std::optional<Request> part;
+        if (std::ssize(items) < request.items_size()) {
+            part.emplace(request).clear_items();
+            for (const int i : items) *part->add_items() = request.items(i);
+        }
+        Reply answer = co_await ask_node(node, part ? *part : request);
         reply.mutable_records()->Swap(answer.mutable_records());
         if (answer.outcomes_size() != std::ssize(items)) co_return ok();
         for (int next = 0; const int i : items) reply.set_outcomes(i, answer.outcomes(next++));

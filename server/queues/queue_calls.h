@@ -21,7 +21,7 @@ namespace millrace::kafka::queue_service {
 class QueueCalls {
 public:
     QueueCalls(Shared& shared, LocalGroups& local, GroupAdmin& admin, QueueService& service)
-        : shared_{shared}, admin_{admin}, work_{shared, local, service} {}
+        : shared_{shared}, nodes_{local.nodes()}, admin_{admin}, work_{shared, local, service} {}
     Task<void> close();
 
     Task<Result<std::string>> handle(rpc::Request call);
@@ -33,8 +33,9 @@ private:
     // The calls for one group share this. So each owner gets one waiting call from this node, and not one for each
     // worker.
     struct WorkerGroup {
-        std::vector<std::string> topics;
-        std::set<std::uint64_t> topic_ids;  // a later topic of the same name is not the group's
+        std::set<std::string> topics;
+        Topics placed;  // the topics whose partitions lie in `containers`
+        std::set<std::uint32_t> containers;
         MonotonicTime asked_at = MonotonicTime::min();
         Permits asking{1};
         bool is_asking = false;
@@ -47,20 +48,25 @@ private:
     Task<Result<Topics>> admit(const Caller& caller, WorkerGroupHandle workers, Request& request, bool afresh);
     Task<Result<void>> learn_topics(WorkerGroupHandle workers, Request request);
     // In random order. A partition without an owner becomes the reply's trouble.
-    std::vector<std::int32_t> owners_of(const Topics& topics, Reply& reply) const;
-    // A failure becomes the reply's trouble.
-    Task<Reply> ask_node(std::int32_t id, Request request);
+    std::vector<std::int32_t> owners_of(WorkerGroup& workers, const Topics& topics, Reply& reply) const;
+    // A failure becomes the reply's trouble. If a take may have locked records all the same, the reply has `ready`.
+    Task<Reply> ask_node(std::int32_t id, const Request& request);
+    Task<Reply> ask_owners(WorkerGroup& workers, const Topics& topics, const Request& request);
 
     Task<Reply> wait(WorkerGroupHandle workers, const Topics& topics, const Request& request);
     Task<void> watch(WorkerGroupHandle workers, std::int32_t node, Request request);
-    Task<Reply> take(const Topics& topics, const Request& request);
-    Task<Reply> follow_receipts(const Topics& topics, const Request& request);
+    // `containers` has the place of each receipt, if the group has its partition.
+    using Containers = std::vector<std::optional<ContainerId>>;
+    Task<Reply> take(WorkerGroupHandle workers, const Topics& topics, Request& request, const Containers& containers);
+    // Repeats ABANDON in the background, until the owners have answered.
+    void abandon(WorkerGroupHandle workers, Topics topics, Request request);
+    Task<Reply> follow_receipts(const Request& request, const Containers& containers);
 
     Shared& shared_;
+    NodeCalls& nodes_;
     GroupAdmin& admin_;
     LocalQueueCalls work_;
     Recent<std::string, WorkerGroupHandle> worker_groups_{shared_.options.memory_bytes / 128};
-    std::map<std::string, std::shared_ptr<rpc::Channel>> channels_;
     std::size_t waiting_ = 0;
     Gate gate_;
 };

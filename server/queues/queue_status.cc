@@ -10,6 +10,7 @@
 #include "common/runtime/at_once.h"
 #include "segmentstore/state/partitions.h"
 #include "server/queues/live_queue.h"
+#include "server/queues/queue_admin.h"
 
 namespace millrace::kafka::queue_service {
 namespace {
@@ -108,7 +109,8 @@ Task<void> join_queues(Shared& shared, records::KafkaGroup& group, const std::ve
     group.set_lag_unknown(false);
     for (records::KafkaGroup::Topic& topic : *group.mutable_topics()) {
         const Result<TopicHandle> known = co_await shared.topics.find(group.scope(), topic.name());
-        if (!known && !known.error().is(ErrorCode::kNotFound)) group.set_lag_unknown(true);
+        if (known ? known.value()->id != topic.id() : !known.error().is(ErrorCode::kNotFound))
+            group.set_lag_unknown(true);
         if (!known || known.value()->id != topic.id()) continue;
         std::map<std::int32_t, records::KafkaGroup::Partition> partitions;
         for (auto& one : std::exchange(*topic.mutable_partitions(), {})) partitions[one.index()] = std::move(one);
@@ -162,6 +164,8 @@ void publish_queues(const records::KafkaGroups& groups) {
 }  // namespace
 
 Task<records::KafkaGroups> QueueService::describe(records::KafkaGroupsRequest request) {
+    if (request.holds() || request.action() == QueuesRequest::RETRY_QUEUES)
+        co_return co_await administer_queues(shared_, local_, *this, std::move(request));
     StoredQueues resting;
     std::map<Loop*, std::vector<QueueName>> names;
     for (Loop* const loop : shared_.loops) {

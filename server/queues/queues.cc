@@ -12,7 +12,8 @@ namespace {
 
 // Without a taker, the step takes nothing.
 Task<Failure> step_in_queue(QueueService& service, Subrequest& subrequest, QueueName name, Holder taker,
-                            const Taken& taken, std::function<void(LiveQueue&)> step) {
+                            const Taken& taken, std::function<void(LiveQueue&)> step,
+                            std::function<Task<void>(Subrequest&)> before_sync = nullptr) {
     const Deadline deadline = Deadline::after(subrequest.clock(), LiveQueue::kStepLimit);
     (void)co_await subrequest.enter(name.topic->partitions[static_cast<std::size_t>(name.index)].container, deadline);
     Failure failure;
@@ -31,42 +32,28 @@ Task<Failure> step_in_queue(QueueService& service, Subrequest& subrequest, Queue
     container::Dependency on;
     failure = co_await queue->step(subrequest, deadline, on, [&] { step(*queue); });
     if (failure) co_return failure;
+    if (before_sync) co_await before_sync(subrequest);
     co_return co_await queue->sync(subrequest, Deadline::after(subrequest.clock(), kProofLimit), on, taker, taken);
+}
+
+// Settles neighbouring offsets of one holder together, which costs far less than one by one.
+void settle_run(LiveQueue& queue, std::span<Settlement> run) {
+    const Settlement& first = run.front();
+    const auto outcome = static_cast<LiveQueue::Outcome>(first.kind);
+    const std::int64_t end = first.offset + std::ssize(run);
+    // A renewal changes nothing that is stored, and counts the locks.
+    const bool is_held =
+        run.size() == 1 || queue.settle(first.holder, first.offset, end, LiveQueue::Outcome::kRenew) == std::ssize(run);
+    if (!is_held) {
+        for (Settlement& one : run) settle_run(queue, {&one, 1});
+    } else if (queue.settle(first.holder, first.offset, end, outcome, first.pause) > 0) {
+        for (Settlement& one : run) one.was_held = true;
+    }
 }
 
 }  // namespace
 
 Holder holder_of(std::string_view member_id) { return std::max<Holder>(murmur3_x64_128(as_bytes(member_id), 0), 1); }
-
-Task<std::vector<Readiness>> wait_for_queues(QueueService& service, Subrequest& subrequest,
-                                             std::vector<QueueName> names, MonotonicTime until) {
-    // Even a caller that will not wait must see the stored records.
-    const MonotonicTime read_by = std::max(until, subrequest.clock().now() + std::chrono::seconds{1});
-    for (;;) {
-        std::vector<Readiness> all(names.size());
-        std::vector<Waiter> waiters(names.size());
-        const bool is_late = subrequest.clock().now() >= until;
-        QueueHandle behind;
-        for (std::size_t i = 0; i < names.size(); ++i) {
-            const QueueHandle queue = service.queues_on(subrequest.loop()).open(names[i], all[i].failure);
-            if (!queue) continue;
-            queue->use();
-            if (is_late && !behind && !queue->is_current()) behind = queue;
-            all[i] = {queue->failure(), queue->ready()};
-            waiters[i].subrequest = &subrequest;
-            queue->enlist(waiters[i]);
-        }
-        if (subrequest.is_cancelled() || (is_late && (!behind || subrequest.clock().now() >= read_by)) ||
-            std::ranges::any_of(all, [](const Readiness& one) { return one.failure || one.ready > 0; }))
-            co_return all;
-        if (behind) {
-            behind->notify();
-            co_await behind->wait_for(subrequest, read_by, [&] { return behind->ready() > 0 || behind->is_current(); });
-        } else {
-            co_await subrequest.wait_until(until);
-        }
-    }
-}
 
 Task<Taken> take_from_queue(QueueService& service, Subrequest& subrequest, QueueName name, Holder holder,
                             std::size_t records_max, std::size_t bytes_max, EncodeRecords encode) {
@@ -74,21 +61,35 @@ Task<Taken> take_from_queue(QueueService& service, Subrequest& subrequest, Queue
     Failure failure =
         co_await step_in_queue(service, subrequest, std::move(name), holder, taken, [&](LiveQueue& queue) {
             taken = queue.take({holder, 0, subrequest.is_cancelled() ? 0 : records_max, bytes_max}, encode);
+            taken.delivery_limit = queue.settings().delivery_limit;
         });
-    if (failure) co_return Taken{std::move(failure)};
-    co_return taken;
+    if (!failure) co_return taken;
+    const bool has_moved = !taken.ranges.empty() && failure.code == Code::kNotLeaderOrFollower;
+    co_return Taken{.failure = std::move(failure), .may_have_locked = has_moved};
 }
 
 Task<Failure> settle_in_queue(QueueService& service, Subrequest& subrequest, QueueName name,
-                              std::span<Settlement> settlements) {
-    const Taken nothing;
-    co_return co_await step_in_queue(service, subrequest, std::move(name), 0, nothing, [settlements](LiveQueue& queue) {
-        for (Settlement& one : settlements) {
-            one.was_held =
-                one.offset < INT64_MAX && (one.kind != Settlement::Kind::kRenew || queue.settings().may_renew) &&
-                queue.settle(one.holder, one.offset, one.offset + 1, static_cast<LiveQueue::Outcome>(one.kind)) > 0;
+                              std::span<Settlement> settlements, std::function<Task<void>(Subrequest&)> before_sync) {
+    const auto differ = [](const Settlement& a, const Settlement& b) {
+        return b.offset == INT64_MAX || a.offset != b.offset - 1 || a.holder != b.holder || a.kind != b.kind ||
+               a.pause != b.pause;
+    };
+    const auto step = [&](LiveQueue& queue) {
+        for (auto first = settlements.begin(); first != settlements.end();) {
+            const auto last = std::min(std::adjacent_find(first, settlements.end(), differ), settlements.end() - 1);
+            if (first->offset < INT64_MAX && (first->kind != Settlement::Kind::kRenew || queue.settings().may_renew))
+                settle_run(queue, {first, last + 1});
+            first = last + 1;
         }
-    });
+    };
+    const Taken nothing;
+    co_return co_await step_in_queue(service, subrequest, std::move(name), 0, nothing, step, std::move(before_sync));
+}
+
+Task<Failure> change_queue(QueueService& service, Subrequest& subrequest, QueueName name,
+                           std::function<void(LiveQueue&)> step) {
+    const Taken nothing;
+    co_return co_await step_in_queue(service, subrequest, std::move(name), 0, nothing, std::move(step));
 }
 
 }  // namespace millrace::kafka::queue_service

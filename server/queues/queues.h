@@ -22,6 +22,7 @@
 
 namespace millrace::kafka::queue_service {
 
+class LiveQueue;
 class QueueService;
 
 struct QueueName {
@@ -48,37 +49,37 @@ struct Taken {
     MemoryBudget::Grant grant{};  // for the encoded records
     std::uint64_t session = 0;    // as in the request
     bool is_repeat = false;       // an earlier reply may have brought the worker these records
+    std::int16_t delivery_limit = 0;
+    bool may_have_locked = false;  // after a failure: the container's next owner may find the locks
 };
 // Copies the records of a take into its port's reply, and returns their size there. `bytes` estimates that size. The
 // records are valid only during the call, and no worker may get them if the take then fails.
 using EncodeRecords = std::function<std::size_t(const groups::Window::Slots& records, std::size_t bytes)>;
 
 struct Settlement {
-    // The numbers are Kafka's.
-    enum class Kind : std::int8_t { kGap = 0, kAccept = 1, kRelease = 2, kReject = 3, kRenew = 4 };
+    // The numbers are those of Window::Outcome.
+    enum class Kind : std::int8_t { kGap = 0, kAccept = 1, kRelease = 2, kReject = 3, kRenew = 4, kUndelivered = 6 };
 
     Holder holder = 0;
     std::int64_t offset = 0;
     Kind kind = Kind::kAccept;
+    groups::Time pause{0};  // with kUndelivered
     bool was_held = false;  // the result; false: the holder has no such lock, and nothing has changed
 };
-
-// Locks nothing. Returns once some of the queues have ready records or fail, at `until`, or after subrequest.cancel().
-// The result has an element for each queue. REQUIRES: all lie on the subrequest's loop.
-struct Readiness {
-    Failure failure{};
-    std::size_t ready = 0;
-};
-Task<std::vector<Readiness>> wait_for_queues(QueueService& service, Subrequest& subrequest,
-                                             std::vector<QueueName> names, MonotonicTime until);
 
 // Locks the oldest ready records, and returns once that is durable. The first may exceed `bytes_max`. It does not wait
 // for new records, and at most a second for stored ones.
 Task<Taken> take_from_queue(QueueService& service, Subrequest& subrequest, QueueName name, Holder holder,
                             std::size_t records_max, std::size_t bytes_max, EncodeRecords encode);
 
-// Returns once the settlements are durable. After a failure, their results mean nothing.
+// Returns once the settlements are durable. After a failure, their results mean nothing. The steps of
+// `before_sync` share that sync.
 Task<Failure> settle_in_queue(QueueService& service, Subrequest& subrequest, QueueName name,
-                              std::span<Settlement> settlements);
+                              std::span<Settlement> settlements,
+                              std::function<Task<void>(Subrequest&)> before_sync = nullptr);
+
+// Runs any other step, and returns once its changes are durable.
+Task<Failure> change_queue(QueueService& service, Subrequest& subrequest, QueueName name,
+                           std::function<void(LiveQueue&)> step);
 
 }  // namespace millrace::kafka::queue_service

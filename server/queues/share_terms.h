@@ -3,6 +3,7 @@
 // A share group gives these terms to its queues.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -16,9 +17,12 @@ using namespace group_service;
 
 struct ShareTerms {
     // Returns nothing unless the topic is one of the group's. The offset may lie before the partition's start.
-    std::optional<groups::Reset> reset_of(groups::PartitionKey partition) const {
+    std::optional<groups::Reset> reset_of(groups::PartitionKey partition, const std::string& name) const {
         const auto topic = topics.find(partition.topic_id);
-        if (topic == topics.end()) return std::nullopt;
+        if (topic == topics.end()) {
+            const auto is_predecessor = [&name](const auto& one) { return one.second.name == name; };
+            return std::ranges::any_of(topics, is_predecessor) ? std::optional{groups::Reset{}} : std::nullopt;
+        }
         const auto found = topic->second.partitions.find(partition.index);
         return found == topic->second.partitions.end() ? groups::Reset{} : found->second;
     }

@@ -9,6 +9,7 @@
 #include "controller/access/guard.h"
 #include "controller/server/controller.h"
 #include "proto/controller/kafka_groups.h"
+#include "proto/controller/queue_calls.h"
 #include "segmentstore/port/signed_tokens.h"
 #include "server/broker/broker.h"
 #include "server/frontend/local_calls.h"
@@ -83,6 +84,7 @@ Task<Result<void>> PortRig::start_process() {
     }
     process.broker.emplace(process.runtime, std::move(options));
     process.local_calls.add(std::string{proto::kKafkaGroupsMethod}, process.broker->group_calls());
+    process.local_calls.add(std::string{proto::kKafkaQueuesMethod}, process.broker->queue_calls());
     control.find_subscribers = std::bind_front(&Broker::find_subscribers, &*process.broker);
     store.ports = {process.broker->data_port({"0.0.0.0", 12345}), process.broker->kafka_port({"0.0.0.0", kKafkaPort})};
     store.loops = &process.loops.loops();
