@@ -2,8 +2,11 @@
 #include "client/queue/queue_calls.h"
 
 #include <algorithm>
+#include <atomic>
+#include <memory>
 #include <utility>
 
+#include "client/bridge/home_object.h"
 #include "client/reader/run_cutter.h"
 #include "common/wire/records.h"
 #include "proto/controller/queue_calls.h"
@@ -17,6 +20,7 @@ using records::QueueRequest;
 // A node may ask several others in turn.
 constexpr std::chrono::seconds kQueueReplyLimit{15};
 constexpr std::chrono::milliseconds kSettlePause{50};
+constexpr std::chrono::seconds kReturnLimit{2};
 // Longer times would overflow the clock.
 constexpr std::chrono::milliseconds kQueueTimeMax = std::chrono::days{365};
 
@@ -24,14 +28,16 @@ Error malformed_queue_reply() {
     return {ErrorCode::kBadRequest, "the controller's reply about a queue is malformed", Fate::kUnknown};
 }
 
-Task<Result<QueueReply>> call_queue(ClientCore& client, GroupName group, QueueRequest request,
-                                    std::optional<CallTimeouts> timeouts = std::nullopt) {
+// Sets `is_repeated` if an earlier attempt may have taken effect.
+Task<Result<QueueReply>> call_queue(ClientCore& client, const GroupName& group, QueueRequest request,
+                                    std::optional<CallTimeouts> timeouts = std::nullopt, bool* is_repeated = nullptr) {
     MR_CO_TRY_VOID(check_user_name("scope", group.scope));
     request.set_scope(group.scope);
     request.set_group(group.group);
     const auto answer = co_await client.controller.controllers().call(
         std::string{proto::kKafkaQueuesMethod}, request.SerializeAsString(),
         timeouts.value_or(CallTimeouts{client.timeouts.connect, kQueueReplyLimit}));
+    if (is_repeated != nullptr) *is_repeated = (answer ? answer->before : answer.error().fate()) == Fate::kUnknown;
     if (!answer && answer.error().is(ErrorCode::kUnsupported))
         co_return Error{ErrorCode::kNotFound,
                         "the server runs no share groups; upgrade it, and start it with 'millrace node'"};
@@ -39,6 +45,17 @@ Task<Result<QueueReply>> call_queue(ClientCore& client, GroupName group, QueueRe
     QueueReply reply;
     if (!reply.ParseFromString(answer->body)) co_return malformed_queue_reply();
     co_return reply;
+}
+
+void add_settlement(QueueRequest& request, const Queue::Settlement& settlement) {
+    using enum Queue::Verdict;
+    QueueRequest::Item& item = *request.add_items();
+    item.set_receipt(settlement.receipt);
+    item.set_verdict(static_cast<std::int32_t>(settlement.verdict == kReturn ? kRelease : settlement.verdict));
+    if (settlement.verdict != kReturn) return;
+    item.set_is_uncounted(true);
+    item.set_pause_ms(static_cast<std::uint32_t>(
+        std::clamp<std::chrono::milliseconds>(settlement.pause, {}, proto::kQueuePauseMax).count()));
 }
 
 Task<Result<void>> complete_frame(ClientCore& client, const GroupName& group, QueueReply::Record& record) {
@@ -49,32 +66,84 @@ Task<Result<void>> complete_frame(ClientCore& client, const GroupName& group, Qu
         request.set_from(record.frame().size());
         MR_CO_TRY(const QueueReply piece, co_await call_queue(client, group, std::move(request)));
         if (piece.records_size() != 1 || piece.records(0).frame().empty()) {
-            co_return Error{ErrorCode::kUnavailable,
-                            "a large record did not arrive whole, and comes again when its lock expires"};
+            co_return Error{ErrorCode::kUnavailable, "a large record did not arrive whole, and stays in the queue"};
         }
         record.mutable_frame()->append(piece.records(0).frame());
     }
-    const auto head = wire::parse_record_head(as_bytes(record.frame()));
-    if (!head || head->size + head->value_bytes.value_or(0) != record.frame().size()) co_return malformed_queue_reply();
     co_return ok();
 }
 
-class QueueFace final : public Queue {
+bool is_whole_frame(const std::string& frame) {
+    const auto head = wire::parse_record_head(as_bytes(frame));
+    return head && head->size + head->value_bytes.value_or(0) == frame.size();
+}
+
+// One attempt, which does not wait.
+Task<Result<QueueReply>> lock_records(ClientCore& client, const GroupName& group, int limit,
+                                      std::vector<Queue::Settlement> settlements) {
+    QueueRequest request;
+    request.set_action(QueueRequest::TAKE);
+    request.set_limit(static_cast<std::uint32_t>(limit));
+    const std::uint64_t holder = client.runtime.random.between(1, UINT64_MAX);
+    request.set_holder(holder);
+    for (const Queue::Settlement& one : settlements) add_settlement(request, one);
+    bool is_repeated = false;
+    Result<QueueReply> taken = co_await call_queue(client, group, std::move(request), std::nullopt, &is_repeated);
+    if (is_repeated) {
+        // A lost reply may have had records, and only their holder is known.
+        QueueRequest abandon;
+        abandon.set_action(QueueRequest::ABANDON);
+        abandon.set_holder(holder);
+        (void)co_await call_queue(client, group, std::move(abandon), CallTimeouts{kReturnLimit, {}});
+        if (taken && !taken->records().empty()) taken->set_ready(1);
+        if (taken) taken->clear_records();
+    }
+    if (!taken) co_return taken;
+    for (QueueReply::Record& one : *taken->mutable_records()) {
+        Result<void> whole = ok();
+        if (one.frame().size() < one.size()) whole = co_await complete_frame(client, group, one);
+        if (whole && is_whole_frame(one.frame())) continue;
+        co_await return_to_group(client, group, *taken);
+        co_return whole ? malformed_queue_reply() : whole.error();
+    }
+    if (taken->outcomes_size() == std::ssize(settlements)) co_return taken;
+    // An older node only takes.
+    const auto outcomes = co_await settle_in_group(client, group, settlements, kQueueReplyLimit);
+    taken->clear_outcomes();
+    for (std::size_t i = 0; i < settlements.size(); ++i)
+        taken->add_outcomes(outcomes ? static_cast<QueueReply::Outcome>((*outcomes)[i]) : QueueReply::UNKNOWN);
+    co_return taken;
+}
+
+// The payloads share the reply.
+Queue::Round to_round(QueueReply whole) {
+    const auto reply = std::make_shared<QueueReply>(std::move(whole));
+    Queue::Round round;
+    for (const int outcome : reply->outcomes())
+        round.outcomes.push_back(static_cast<Queue::Outcome>(QueueReply::Outcome_IsValid(outcome) ? outcome : 0));
+    round.records.reserve(static_cast<std::size_t>(reply->records_size()));
+    for (QueueReply::Record& one : *reply->mutable_records()) {
+        QueueRecord& record = round.records.emplace_back(QueueRecord{{},
+                                                                     std::move(*one.mutable_topic()),
+                                                                     one.partition(),
+                                                                     one.offset(),
+                                                                     one.deliveries(),
+                                                                     std::chrono::milliseconds{reply->lock_ms()},
+                                                                     std::move(*one.mutable_receipt()),
+                                                                     reply->delivery_limit()});
+        const ByteView frame = as_bytes(one.frame());
+        record.event.payload = Bytes{reply, frame.subspan(fill_from_head(frame, record.event))};
+    }
+    return round;
+}
+
+class QueueFace final : public Queue, public KeptAfterFork<QueueFace> {
 public:
     QueueFace(ClientCore& client, GroupName group) : client_{client}, group_{std::move(group)} {}
 
     Result<std::vector<QueueRecord>> take(int limit, std::chrono::milliseconds wait) override {
-        const auto ask = [&] { return take_from_group(client_, group_, limit, std::clamp(wait, {}, kQueueTimeMax)); };
-        MR_TRY(const QueueReply reply, block_on<QueueReply>(client_.home, ask));
-        std::vector<QueueRecord> taken;
-        for (const QueueReply::Record& one : reply.records()) {
-            Event event;
-            const ByteView frame = as_bytes(one.frame());
-            event.payload = Bytes::copy_of(frame.subspan(fill_from_head(frame, event)));
-            taken.push_back({std::move(event), one.topic(), one.partition(), one.offset(), one.deliveries(),
-                             std::chrono::milliseconds{reply.lock_ms()}, one.receipt()});
-        }
-        return taken;
+        MR_TRY(Round round, settle_and_take({}, limit, wait));
+        return std::move(round.records);
     }
 
     Result<std::vector<Outcome>> settle(const std::vector<Settlement>& settlements,
@@ -84,40 +153,93 @@ public:
         });
     }
 
+    Result<Round> settle_and_take(const std::vector<Settlement>& settlements, int limit,
+                                  std::chrono::milliseconds wait) override {
+        const auto ask = [&] { return take_from_group(client_, group_, plan(limit, wait, settlements)); };
+        MR_TRY(QueueReply reply, block_on<QueueReply>(client_.home, ask));
+        return to_round(std::move(reply));
+    }
+
+    void take_async(int limit, std::chrono::milliseconds wait, Completion<std::vector<QueueRecord>> done) override {
+        auto ask = [&client = client_, group = group_,
+                    take = plan(limit, wait, {})]() -> Task<Result<std::vector<QueueRecord>>> {
+            MR_CO_TRY(QueueReply reply, co_await take_from_group(client, group, take));
+            co_return to_round(std::move(reply)).records;
+        };
+        start_at_home<std::vector<QueueRecord>>(client_, std::move(ask), std::move(done));
+    }
+
+    void settle_async(std::vector<Settlement> settlements, std::chrono::milliseconds timeout,
+                      Completion<std::vector<Outcome>> done) override {
+        auto ask = [&client = client_, group = group_, settlements = std::move(settlements), timeout] {
+            return settle_in_group(client, group, settlements, std::clamp(timeout, {}, kQueueTimeMax));
+        };
+        start_at_home<std::vector<Outcome>>(client_, std::move(ask), std::move(done));
+    }
+
+    void interrupt() override { ++interrupts_->sent; }
+
 private:
+    struct Interrupts {
+        std::atomic<std::uint64_t> sent = 0;
+        std::atomic<std::uint64_t> noticed = 0;
+    };
+
+    QueueTake plan(int limit, std::chrono::milliseconds wait, std::vector<Settlement> settlements) const {
+        const auto goes_on = [&gate = client_.gate, interrupts = interrupts_,
+                              before = interrupts_->noticed.load()](bool takes) -> Task<Result<bool>> {
+            if (takes) co_return true;
+            const std::uint64_t count = interrupts->sent;
+            if (count != before) interrupts->noticed = count;
+            co_return count == before && !gate.closed();
+        };
+        return {limit, std::clamp(wait, {}, kQueueTimeMax), std::move(settlements), goes_on};
+    }
+
     ClientCore& client_;
     const GroupName group_;
+    const std::shared_ptr<Interrupts> interrupts_ = std::make_shared<Interrupts>();
 };
 
 }  // namespace
 
 // The wait is a call of its own, so that a worker which dies meanwhile locks nothing.
-Task<Result<QueueReply>> take_from_group(ClientCore& client, GroupName group, int limit, std::chrono::nanoseconds wait,
-                                         BeforeQueueCall before) {
+Task<Result<QueueReply>> take_from_group(ClientCore& client, GroupName group, QueueTake take) {
     Clock& clock = client.runtime.clock;
-    const MonotonicTime until = clock.now() + wait;
+    const MonotonicTime until = clock.now() + take.wait;
     QueueReply taken;
     for (bool takes = true; takes || clock.now() < until;) {
-        if (before) MR_CO_TRY_VOID(co_await before(takes));
-        QueueRequest request;
-        if (std::exchange(takes, false)) {
-            request.set_action(QueueRequest::TAKE);
-            request.set_limit(static_cast<std::uint32_t>(limit));
-            MR_CO_TRY(taken, co_await call_queue(client, group, std::move(request)));
-            for (auto& one : *taken.mutable_records()) MR_CO_TRY_VOID(co_await complete_frame(client, group, one));
+        if (take.before) {
+            MR_CO_TRY(const bool goes_on, co_await take.before(takes));
+            if (!goes_on) co_return taken;
+        }
+        if (takes) {
+            MR_CO_TRY(QueueReply next,
+                      co_await lock_records(client, group, take.limit, std::exchange(take.settlements, {})));
+            if (!taken.outcomes().empty()) next.mutable_outcomes()->Swap(taken.mutable_outcomes());
+            taken = std::move(next);
             if (!taken.records().empty()) co_return taken;
+            takes = taken.ready() > 0;
             continue;
         }
         const auto slice =
             std::clamp(std::chrono::ceil<std::chrono::milliseconds>(until - clock.now()), {}, proto::kQueueWaitMax);
+        QueueRequest request;
         request.set_wait_ms(static_cast<std::uint32_t>(slice.count()));
         MR_CO_TRY(const QueueReply waited, co_await call_queue(client, group, std::move(request)));
         // The server has no room for another waiting call, so this one polls.
         if (!waited.trouble().empty()) co_await sleep_for(clock, slice);
         takes = waited.ready() > 0 || !waited.trouble().empty() || !taken.trouble().empty();
     }
-    if (!taken.trouble().empty()) co_return Error{ErrorCode::kUnavailable, taken.trouble()};
+    // An error would hide the outcomes.
+    if (!taken.trouble().empty() && taken.outcomes().empty()) co_return Error{ErrorCode::kUnavailable, taken.trouble()};
     co_return taken;
+}
+
+Task<void> return_to_group(ClientCore& client, GroupName group, const QueueReply& taken) {
+    std::vector<Queue::Settlement> returns;
+    for (const QueueReply::Record& one : taken.records()) returns.push_back({one.receipt(), Queue::Verdict::kReturn});
+    (void)co_await settle_in_group(client, std::move(group), std::move(returns), kReturnLimit);
 }
 
 Task<Result<std::vector<Queue::Outcome>>> settle_in_group(ClientCore& client, GroupName group,
@@ -131,16 +253,15 @@ Task<Result<std::vector<Queue::Outcome>>> settle_in_group(ClientCore& client, Gr
         QueueRequest request;
         request.set_action(QueueRequest::SETTLE);
         for (std::size_t i = 0; i < settlements.size(); ++i) {
-            if (outcomes[i] != Outcome::kUnknown) continue;
-            QueueRequest::Item& item = *request.add_items();
-            item.set_receipt(settlements[i].receipt);
-            item.set_verdict(static_cast<std::int32_t>(settlements[i].verdict));
+            if (outcomes[i] == Outcome::kUnknown) add_settlement(request, settlements[i]);
         }
-        const auto reply = co_await call_queue(client, group, request, CallTimeouts{until - clock.now(), {}});
+        const int count = request.items_size();
+        const auto reply =
+            co_await call_queue(client, group, std::move(request), CallTimeouts{until - clock.now(), {}});
         // An error would hide the outcomes that are known.
         if (!reply && !is_first) break;
         if (!reply) co_return reply.error();
-        if (reply->outcomes_size() != request.items_size()) co_return malformed_queue_reply();
+        if (reply->outcomes_size() != count) co_return malformed_queue_reply();
         for (int next = 0; Outcome & outcome : outcomes) {
             if (outcome == Outcome::kUnknown) outcome = static_cast<Outcome>(reply->outcomes(next++));
             if (outcome > Outcome::kLost) co_return malformed_queue_reply();

@@ -62,6 +62,7 @@ struct Job {
     std::string content_type;
     std::string last_event_id;
     MonotonicTime reply_by;
+    const ByteStream* stream = nullptr;  // valid until the reply is set
 
     std::optional<HttpResponse> reply{};
     Signal replied{};
@@ -215,6 +216,9 @@ public:
 
     std::optional<telemetry::HttpLimits> limits(std::string_view path) const override {
         if (is_registry_path(path)) return kRegistryLimits;
+        // A receipt has up to 300 bytes.
+        if (path.starts_with("/api/v1/queues/") && path.ends_with("/settle"))
+            return telemetry::HttpLimits{24 * 1024, 512 * 1024};
         if (!path.starts_with("/api/v1/streams/")) return std::nullopt;
         // A wide stream has long positions.
         if (path.ends_with("/page") || path.ends_with("/follow")) return telemetry::HttpLimits{256 * 1024, 0};
@@ -305,6 +309,7 @@ private:
 
         job->content_type = header_of(call.headers, "content-type");
         job->last_event_id = header_of(call.headers, "last-event-id");
+        job->stream = call.request.stream;
         job->reply_by = runtime_.clock.now() + call.time;
         if (job->match.handle == take_records) {
             if (const auto wait = wait_in(job->query)) job->reply_by += *wait;
@@ -383,6 +388,10 @@ private:
         // The route stops a little early, so that its own error reaches the caller.
         const MonotonicTime now = runtime_.clock.now();
         const std::chrono::nanoseconds time = (job.reply_by - now) / 10 * 9;
+        // Some clients half-close straight after their request, and still read the reply.
+        const auto has_left = [&job, &clock = runtime_.clock, trusted_until = now + std::chrono::milliseconds{250}] {
+            return job.reply || (clock.now() > trusted_until && job.stream->has_peer_ended());
+        };
         return Transfer{.lease = std::move(lease),
                         .followers = followers_,
                         .pace = pace,
@@ -392,7 +401,8 @@ private:
                         .content_type = job.content_type,
                         .last_event_id = std::move(job.last_event_id),
                         .ends_at = now + time,
-                        .time = time};
+                        .time = time,
+                        .has_client_left = has_left};
     }
 
     Answer handle(Job& job, client::ClientCore* client) {

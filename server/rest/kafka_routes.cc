@@ -25,6 +25,8 @@ Result<KafkaRequest> kafka_request(const Call& call, KafkaRequest::Action action
     request.set_action(action);
     request.set_scope(call.scope());
     request.set_group(call.text(parameter));
+    MR_TRY(const bool is_forced, flag_in(call, "force"));
+    request.set_force(is_forced);
     return request;
 }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The routes with which workers take and settle the records of a share group (docs/use/queues.md).
+// The routes that take, settle and retry the records of a share group (docs/use/queues.md).
 #include <algorithm>
 #include <array>
 #include <utility>
@@ -9,6 +9,7 @@
 #include "common/config/units.h"
 #include "common/wire/records.h"
 #include "proto/controller/queue_calls.h"
+#include "server/frontend/kafka_groups.h"
 #include "server/rest/routes.h"
 #include "server/rest/transfer.h"
 
@@ -17,11 +18,13 @@ namespace {
 
 // Enough for the records of a usual take and their text.
 constexpr std::size_t kTakeReplyBytes = 512 * 1024;
+// For a record's receipt and place, besides the name of its topic.
+constexpr std::size_t kRecordPlaceBytes = 256;
 
 Result<std::vector<Queue::Settlement>> settlements_in(const Body& body) {
-    constexpr std::array<std::string_view, 4> kVerdicts{"accept", "release", "reject", "renew"};
+    constexpr std::array<std::string_view, 5> kVerdicts{"accept", "release", "reject", "renew", "return"};
     const Error misshapen =
-        bad_input(R"(the body must be like {"accept": ["RECEIPT"]}, with accept, release, reject or renew)");
+        bad_input(R"(the body must be like {"accept": ["RECEIPT"]}, with accept, release, reject, renew or return)");
     std::vector<Queue::Settlement> settlements;
     for (const auto& [name, receipts] : body.items()) {
         if (receipts.is_null()) continue;
@@ -34,6 +37,38 @@ Result<std::vector<Queue::Settlement>> settlements_in(const Body& body) {
         }
     }
     return settlements;
+}
+
+// The events take the frames out of the reply.
+std::vector<events::StoredEvent> events_of(records::QueueReply& reply) {
+    std::vector<events::StoredEvent> all;
+    for (records::QueueReply::Record& one : *reply.mutable_records()) {
+        const auto text = std::make_shared<const std::string>(std::move(*one.mutable_frame()));
+        const Bytes frame{text, as_bytes(*text)};
+        const std::size_t head = wire::parse_record_head(frame.view()).value().size;
+        all.push_back({{}, one.offset(), frame.size() - head, frame.slice(head), head, frame.slice(0, head)});
+    }
+    return all;
+}
+
+Task<Result<std::string>> text_of_take(Call& call, const events::EventView& view, const records::QueueReply& reply,
+                                       std::vector<events::StoredEvent> stored) {
+    std::string body = "{\"records\":[";
+    for (auto event = stored.begin(); const records::QueueReply::Record& one : reply.records()) {
+        MR_CO_TRY(const std::string line, co_await shown(call, view, *event));
+        // The body takes the event's place in memory.
+        *event++ = {};
+        const Json own{{"receipt", one.receipt()},
+                       {"deliveries", one.deliveries()},
+                       {"lock_ms", reply.lock_ms()},
+                       {"topic", one.topic()},
+                       {"partition", one.partition()}};
+        // These members replace the event's first one, its segment.
+        body.append(body.ends_with('[') ? "" : ",").append(own.dump()).pop_back();
+        if (stored.size() == 1) body.reserve(body.size() + line.size());
+        body.append(line, line.find(','));
+    }
+    co_return std::move(body) + "]}";
 }
 
 }  // namespace
@@ -53,35 +88,35 @@ Answer take_records(Call& call) {
     Followers::Place place{call.transfer->followers, ticket.owner};
     if (const Result<void> fits = place.weigh(1); !fits) co_return error_reply(429, fits.error().detail());
 
-    const auto before = [&](bool takes) -> Task<Result<void>> {
+    Clock& clock = call.client.runtime.clock;
+    const GroupName group{call.scope(), call.path.at("id")};
+    const MonotonicTime until = clock.now() + wait;
+    std::size_t needed = kTakeReplyBytes;
+    const auto before = [&](bool takes) -> Task<Result<bool>> {
         // Workers that wait must leave room for those that settle.
         ticket.step_aside();
         if (call.transfer->followers.closed()) co_return Error{ErrorCode::kClosed, "the server stops"};
-        if (!takes) co_return ok();
-        co_return co_await ticket.hold_reply(kTakeReplyBytes, call.transfer->ends_at);
+        if (takes) MR_CO_TRY_VOID(co_await ticket.hold_reply(needed, call.transfer->ends_at));
+        co_return !call.transfer->has_client_left();
     };
-    MR_CO_TRY(const records::QueueReply reply,
-              co_await client::take_from_group(call.client, {call.scope(), call.path.at("id")}, static_cast<int>(limit),
-                                               wait, before));
-    // A byte can take six in JSON, and the record itself stays in memory meanwhile.
-    MR_CO_TRY_VOID(co_await ticket.hold_reply(8 * reply.ByteSizeLong(), call.transfer->ends_at));
-    std::string body = "{\"records\":[";
-    for (const records::QueueReply::Record& one : reply.records()) {
-        const Bytes frame = Bytes::copy_of(one.frame());
-        const std::size_t head = wire::parse_record_head(frame.view()).value().size;
-        const events::StoredEvent event{{},   one.offset(),        frame.size() - head, frame.slice(head),
-                                        head, frame.slice(0, head)};
-        MR_CO_TRY(const std::string line, co_await shown(call, view, event));
-        const Json own{{"receipt", one.receipt()},
-                       {"deliveries", one.deliveries()},
-                       {"lock_ms", reply.lock_ms()},
-                       {"topic", one.topic()},
-                       {"partition", one.partition()}};
-        // These members replace the event's first one, its segment.
-        body.append(body.ends_with('[') ? "" : ",").append(own.dump()).pop_back();
-        body.append(line, line.find(','));
+    for (;;) {
+        client::QueueTake take{static_cast<int>(limit), until - clock.now(), {}, before};
+        MR_CO_TRY(records::QueueReply reply, co_await client::take_from_group(call.client, group, std::move(take)));
+        std::vector<events::StoredEvent> stored = events_of(reply);
+        std::size_t bytes = 0;
+        for (const events::StoredEvent& event : stored)
+            bytes += bytes_to_show(event) + kRecordPlaceBytes + 2 * reply.records(0).topic().size();
+        // The locks run meanwhile, so a longer wait for the memory happens without them.
+        const MonotonicTime soon = clock.now() + std::chrono::milliseconds{reply.lock_ms()} / 4;
+        const Result<void> held = co_await ticket.hold_reply(bytes, std::min(soon, call.transfer->ends_at));
+        Result<std::string> body = held ? std::string{} : Result<std::string>{held.error()};
+        if (held) body = co_await text_of_take(call, view, reply, std::move(stored));
+        if (body && (reply.records().empty() || !call.transfer->has_client_left()))
+            co_return json_text_reply(std::move(*body));
+        co_await client::return_to_group(call.client, group, reply);
+        if (!body && (held || clock.now() >= call.transfer->ends_at)) co_return body.error();
+        needed = std::max(needed, bytes);
     }
-    co_return json_text_reply(std::move(body) + "]}");
 }
 
 Answer settle_records(Call& call) {
@@ -94,6 +129,16 @@ Answer settle_records(Call& call) {
     for (std::size_t i = 0; i < outcomes.size(); ++i)
         reply[kOutcomes.at(static_cast<std::size_t>(outcomes[i]))].push_back(settlements[i].receipt);
     co_return json_reply(reply);
+}
+
+Answer retry_records(Call& call) {
+    records::KafkaGroupsRequest request;
+    request.set_action(records::KafkaGroupsRequest::RETRY);
+    request.set_scope(call.scope());
+    request.set_group(call.path.at("id"));
+    MR_CO_TRY(const records::KafkaGroups reply, co_await ask_kafka_groups(call.client.controller, std::move(request)));
+    if (!reply.troubles().empty()) co_return unfinished_retry(reply);
+    co_return json_reply({{"retried_records", reply.retried()}, {"unavailable_records", reply.not_retried()}});
 }
 
 }  // namespace millrace::server::rest

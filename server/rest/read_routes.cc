@@ -61,18 +61,6 @@ Result<Start> start_of(const Call& call, const std::string& usual) {
                      (from.find(' ') == from.npos ? "" : ". In a URL, write + as %2B"));
 }
 
-// The memory for an event and its text. JSON spells a control character in six bytes, and base64 adds a third.
-std::size_t bytes_to_show(const StoredEvent& event) {
-    const std::size_t for_head = kReservedPerByte * event.head_size;
-    if (event.data.size() <= kShownInlineBytes) return for_head + kReservedPerByte * event.data.size();
-    std::size_t escapes = 0;
-    for (const char byte : as_text(event.data)) {
-        const bool is_short = byte == '"' || byte == '\\' || byte == '\n';
-        escapes += is_short ? 1 : static_cast<unsigned char>(byte) < 0x20 ? 5 : 0;
-    }
-    return for_head + 2 * event.data.size() + std::max(escapes, event.data.size() / 3);
-}
-
 // The text of one event can have 48 MiB, so this avoids a second copy of it.
 void append_text(std::string& to, std::string text) {
     if (text.size() <= std::max(to.size(), kUnreservedBytes)) {
@@ -410,6 +398,18 @@ Result<EventView> view_of(const Call& call) {
                      {dialect, strips_length},
                      std::move(where),
                      std::move(key)};
+}
+
+// JSON spells a control character in six bytes, and base64 adds a third.
+std::size_t bytes_to_show(const StoredEvent& event) {
+    const std::size_t for_head = kReservedPerByte * event.head_size;
+    if (event.data.size() <= kShownInlineBytes) return for_head + kReservedPerByte * event.data.size();
+    std::size_t escapes = 0;
+    for (const char byte : as_text(event.data)) {
+        const bool is_short = byte == '"' || byte == '\\' || byte == '\n';
+        escapes += is_short ? 1 : static_cast<unsigned char>(byte) < 0x20 ? 5 : 0;
+    }
+    return for_head + 2 * event.data.size() + std::max(escapes, event.data.size() / 3);
 }
 
 Task<Result<std::string>> shown(Call& call, const EventView& view, const StoredEvent& event) {

@@ -76,6 +76,7 @@ Answer abort_kafka_transaction(Call& call);
 // queue_routes.cc
 Answer take_records(Call& call);
 Answer settle_records(Call& call);
+Answer retry_records(Call& call);
 
 // bookmark_routes.cc
 Answer search_bookmarks(Call& call);

@@ -26,6 +26,8 @@ struct Transfer {
     std::string last_event_id;
     MonotonicTime ends_at;
     std::chrono::nanoseconds time{};  // from the route's start to `ends_at`
+    // Whether no reply would reach the client any more. Valid until the route returns.
+    std::function<bool()> has_client_left{};
 };
 
 // How long a request retries a busy controller or an unreachable segment store.
@@ -52,6 +54,8 @@ Result<std::chrono::nanoseconds> wait_in(const std::map<std::string, std::string
 // The form in which the request wants its events, and an event's JSON in that form.
 Result<events::EventView> view_of(const Call& call);
 Task<Result<std::string>> shown(Call& call, const events::EventView& view, const events::StoredEvent& event);
+// The memory for an event and that JSON.
+std::size_t bytes_to_show(const events::StoredEvent& event);
 
 // An EventSource gives up for good at any status but 200. So this turns a refusal that will pass into a short stream.
 HttpResponse keep_event_source_trying(HttpResponse response, const std::string& last_event_id);

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "common/base/result.h"
+#include "millrace/callbacks.h"
 #include "millrace/event_reader.h"
 
 namespace millrace {
@@ -69,6 +70,17 @@ public:
         MR_TRY(std::vector<QueueRecord> records, take(limit, wait));
         return Round{std::move(outcomes), std::move(records)};
     }
+
+    // These return at once, and may outlive the queue. A take that still waits ends within a second of the client.
+    virtual void take_async(int limit, std::chrono::milliseconds wait, Completion<std::vector<QueueRecord>> done) {
+        done(take(limit, wait));
+    }
+    virtual void settle_async(std::vector<Settlement> settlements, std::chrono::milliseconds timeout,
+                              Completion<std::vector<Outcome>> done) {
+        done(settle(settlements, timeout));
+    }
+    // Makes the takes that wait now, or else the following one, return without records within a second.
+    virtual void interrupt() {}
 };
 
 }  // namespace millrace
