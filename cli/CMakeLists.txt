@@ -28,7 +28,7 @@ millrace_library(cli
     render/heatmap_view.cc render/recovery_report.cc render/saved_file.cc render/table_entries.cc render/text_table.cc
     render/top_view.cc render/write_progress.cc run.cc settings_options.cc terminal.cc transfer/acknowledgements.cc
     transfer/atomic_write.cc transfer/group_read.cc transfer/last_events.cc transfer/program_output.cc
-    transfer/queue_work.cc transfer/stream_read.cc
+    transfer/outage.cc transfer/queue_watch.cc transfer/queue_work.cc transfer/stream_read.cc
     transfer/stream_write.cc transfer/write_run.cc
   USES access auth base bookie client cluster config controller events frontend http http_client inspect keyvalue_rocksdb limits load log
     migrate mirror mirror_kafka mirror_registry model node node_process os process proto rest rpc rpc_grpc runtime runtime_asio schema security settings store
@@ -65,7 +65,7 @@ millrace_test(cli
   SOURCES cli_test.cc command_tree_test.cc commands/stream_policy_test.cc commands/stream_scale_test.cc
     commands/wire_check_test.cc flink/follower_test.cc
     input/event_input_test.cc render/epoch_picture_test.cc render/heatmap_view_test.cc
-    render/output_test.cc settings_test.cc wall_time_test.cc
+    render/output_test.cc settings_test.cc transfer/outage_test.cc wall_time_test.cc
   USES cli config telemetry
   SANITIZER none)
 # The generated pages are compared with those of the tree.

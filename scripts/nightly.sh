@@ -317,7 +317,7 @@ night_queues() {
     for version in 2.15.0 2.16.2; do
         prepare build/schemas/bin/python -m pip install --quiet --upgrade --no-deps --only-binary :all: --target "build/kafka-clients/confluent-$version" "confluent-kafka==$version"
     done
-    for test in queues share_clients share_histories rosters; do TEST_TIER=night check build/schemas/bin/python -B "tests/system/kafka/${test}_test.py"; done
+    for test in queues work_faults share_clients share_histories rosters; do TEST_TIER=night check build/schemas/bin/python -B "tests/system/kafka/${test}_test.py"; done
 }
 night_estate() {
     prepare scripts/build.sh release millrace

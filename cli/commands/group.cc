@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// millrace group create|update|list|describe|checkpoint|reset|remove-reader|delete
+// millrace group create|update|list|describe|checkpoint|reset|retry|remove-reader|delete
 #include <algorithm>
 #include <optional>
 
@@ -38,6 +38,7 @@ struct GroupArguments {
     ShareGroupWords share;
     bool is_kafka = false;
     bool if_not_exists = false;
+    bool is_forced = false;
 };
 
 // The commands on one group. Each returns its exit code.
@@ -151,7 +152,8 @@ private:
         if (error.is(ErrorCode::kPermissionDenied))
             return fail(line, {error.code(), error.detail() + "; for a Kafka group, add --kafka"});
         if (!error.is(ErrorCode::kNotFound) || error.fate() != Fate::kNotApplied) return fail(line, error);
-        return run_kafka_group(line, {action, arguments.group, arguments.reset_to, arguments.streams}, error);
+        return run_kafka_group(
+            line, {action, arguments.group, arguments.reset_to, arguments.streams, arguments.is_forced}, error);
     }
 
     Result<StreamName> parse_stream(const std::string& text) const {
@@ -244,33 +246,37 @@ int list_groups(const CommandLine& line, const std::string& scope, GroupManager&
 }
 
 std::vector<CLI::Option*> add_share_options(CLI::App& command, ShareGroupWords& share) {
-    return {command
-                .add_option("--order", share.order,
-                            "With key, a record waits until the earlier ones of its key are finished")
-                ->check(CLI::IsMember({"key", "none"}))
-                ->type_name("ORDER"),
-            add_text_option(command, "--dead-letters", share.dead_letters,
-                            "Copy rejected and ever failing records to this topic, which is created if it is missing")
-                ->type_name("TOPIC"),
-            command
-                .add_option("--set", share.settings,
-                            "Give the group one of Kafka's settings; an empty value means Kafka's default")
-                ->type_name("NAME=VALUE")
-                ->allow_extra_args(false)};
+    return {
+        command
+            .add_option("--order", share.order,
+                        "With key, as in a new group, a record waits until the earlier ones of its key are finished")
+            ->check(CLI::IsMember({"key", "none"}))
+            ->type_name("ORDER"),
+        add_text_option(command, "--dead-letters", share.dead_letters,
+                        "Copy rejected and ever failing records to this topic, which is created if it is missing")
+            ->type_name("TOPIC"),
+        command
+            .add_option("--set", share.settings,
+                        "Give the group one of Kafka's settings; an empty value means Kafka's default")
+            ->type_name("NAME=VALUE")
+            ->allow_extra_args(false)};
 }
 
 // Without an action, lists the groups of a scope.
 int run_group_command(const CommandLine& line, const GroupArguments& arguments, GroupAction action) {
     if (arguments.is_shared) {
+        ShareGroupWords share = arguments.share;
+        share.is_subscriber = arguments.subscriber;
         return create_share_group(
             line, {records::KafkaGroupsRequest::CREATE_SHARE, arguments.group, arguments.from, arguments.streams},
-            arguments.share, arguments.if_not_exists);
+            share, arguments.if_not_exists);
     }
     const std::optional<records::KafkaGroupsRequest::Action> kafka_action = kafka_action_of(action);
     if (arguments.is_kafka && !kafka_action)
         return print_kafka_groups(line, arguments.list.scope.value_or(""), arguments.list.wants_details(line));
     if (arguments.is_kafka)
-        return run_kafka_group(line, {*kafka_action, arguments.group, arguments.reset_to, arguments.streams});
+        return run_kafka_group(
+            line, {*kafka_action, arguments.group, arguments.reset_to, arguments.streams, arguments.is_forced});
     if (action == nullptr && arguments.list.wants_details(line)) return list_groups_in_detail(line, arguments.list);
     auto client = connect(line);
     if (!client) return fail_usage(line, client.error());
@@ -312,7 +318,7 @@ void add_group_commands(CLI::App& root, CommandLine& line) {
             "Examples:\n"
             "  millrace group create logs/indexer web dpkg --from tail\n"
             "  millrace group create logs/archive logs/web --subscriber\n"
-            "  millrace group create shop/mail --stream orders --share --order key --dead-letters failed");
+            "  millrace group create shop/mail --stream orders --share --dead-letters failed");
     create->add_option("STREAM", arguments->streams, "Streams in the group's scope, or SCOPE/STREAM");
     create->add_option("--stream", arguments->named_streams, "The same as STREAM; repeat it for each")
         ->type_name("STREAM")
@@ -320,9 +326,10 @@ void add_group_commands(CLI::App& root, CommandLine& line) {
     create->add_option("--from", arguments->from, "Where to start; a position applies only to its own stream")
         ->type_name("head|tail|TIME|POSITION|@FILE")
         ->capture_default_str();
-    create->add_flag(
-        "--subscriber", arguments->subscriber,
-        "Make retention keep the events after the group's last checkpoint, up to a stream's --keep-at-most");
+    create->add_flag("--subscriber", arguments->subscriber,
+                     "Make retention keep the events after the group's last checkpoint, or a share group's unfinished "
+                     "records, up to "
+                     "a stream's --keep-at-most");
     create
         ->add_option("--checkpoint-interval", arguments->checkpoint_interval,
                      "Time between automatic checkpoints; 0 disables them")
@@ -332,7 +339,6 @@ void add_group_commands(CLI::App& root, CommandLine& line) {
                      "Succeed if the group already exists, and leave it unchanged");
     CLI::Option* share =
         create->add_flag("--share", arguments->is_shared, "Make a share group, whose workers take single records")
-            ->excludes("--subscriber")
             ->excludes("--checkpoint-interval");
     for (CLI::Option* option : add_share_options(*create, arguments->share)) option->needs(share);
 
@@ -341,10 +347,21 @@ void add_group_commands(CLI::App& root, CommandLine& line) {
     update->footer("Examples:\n  millrace group update shop/mail --set share.delivery.count.limit=20");
     update->add_option("SCOPE/GROUP", arguments->group, "The group")->required();
     add_share_options(*update, arguments->share);
+    update->add_flag("--subscriber", arguments->share.is_subscriber,
+                     "Make retention keep the unfinished records, up to a topic's --keep-at-most");
     add_client_options(*update, line);
     update->callback([&line, arguments] {
         line.action = [&line, arguments] { return update_kafka_group(line, arguments->group, arguments->share); };
     });
+
+    CLI::App* retry = group->add_subcommand("retry", "Give a share group its dead records again");
+    retry->footer(
+        "Each record comes once more, to this group only, and with a new count of deliveries.\n"
+        "Examples:\n  millrace group retry shop/mail");
+    retry->add_option("SCOPE/GROUP", arguments->group, "The group")->required();
+    add_client_options(*retry, line);
+    retry->callback(
+        [&line, arguments] { line.action = [&line, arguments] { return retry_share_group(line, arguments->group); }; });
 
     CLI::App* list = add("list", nullptr, "List reader groups with their readers and their lag",
                          "Examples:\n  millrace group list\n  millrace group list logs");
@@ -397,8 +414,12 @@ void add_group_commands(CLI::App& root, CommandLine& line) {
         "A reader with a bookmark marks its group, because any other reader would take events from its output.\n"
         "Stop those readers first. The group continues after their last commits.\n"
         "Examples:\n  millrace group unmark shop/enricher");
-    add("delete", &GroupCommand::remove, "Delete a group and its position; its running readers fail",
-        "Examples:\n  millrace group delete logs/indexer");
+    CLI::App* remove = add("delete", &GroupCommand::remove, "Delete a group and its position; its running readers fail",
+                           "Examples:\n  millrace group delete logs/indexer");
+    for (CLI::App* command : {reset, remove}) {
+        command->add_flag("--force", arguments->is_forced,
+                          "Change a share group although workers hold records, so that a key can be at two of them");
+    }
 }
 
 }  // namespace millrace::cli

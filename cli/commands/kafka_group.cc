@@ -38,6 +38,18 @@ std::string kafka_lag(const records::KafkaGroup& group) {
     return group.lag_unknown() ? "unknown" : kafka_number(group.lag());
 }
 
+std::string failure_as_text(const records::KafkaQueue& queue) {
+    const records::KafkaQueue::Failing& record = queue.failing_record();
+    return "offset " + std::to_string(record.offset()) +
+           (record.has_key() ? " of key " + kafka_text(record.key()) : "") + " is failing: delivery " +
+           kafka_number(record.deliveries()) +
+           (queue.delivery_limit() > 0 ? " of " + kafka_number(queue.delivery_limit()) : ", without a limit") +
+           (record.next_try_ms() < 0 ? "; a worker has it"
+            : record.next_try_ms() == 0
+                ? "; the next try waits for a worker"
+                : "; the next try is in " + kafka_number((record.next_try_ms() + 999) / 1000) + " s");
+}
+
 std::string queues_as_tables(const records::KafkaGroup& group) {
     std::vector<std::vector<std::string>> rows{
         {"TOPIC", "PARTITION", "OFFSET", "WAITING", "LOCKED", "DEAD", "WORKABLE", "OLDEST"}};
@@ -56,6 +68,10 @@ std::string queues_as_tables(const records::KafkaGroup& group) {
                          counted(static_cast<std::uint64_t>(queue.blocked()), "record") + " of its key; " +
                          (holder.empty() ? "no worker" : "worker " + kafka_text(holder)) + " has it";
             }
+            if (queue.has_failing_record()) notes += place + failure_as_text(queue);
+            if (queue.dropped() > 0)
+                notes += place + counted(static_cast<std::uint64_t>(queue.dropped()), "record") +
+                         " dropped without a verdict";
             if (queue.dying() > 0)
                 notes += place + counted(static_cast<std::uint64_t>(queue.dying()), "dead letter") + " not written yet";
             if (!queue.trouble().empty()) notes += place + kafka_text(queue.trouble());
@@ -135,6 +151,7 @@ Result<KafkaRequest> request_about(const std::string& group, const ShareGroupWor
     request.set_group(name.group);
     auto& settings = *request.mutable_settings();
     if (!share.order.empty()) settings["millrace.share.order"] = share.order;
+    if (share.is_subscriber) settings["millrace.share.subscriber"] = "true";
     if (share.dead_letters) {
         MR_TRY(settings[kDeadLetterSetting], topic_in_scope(name.scope, *share.dead_letters));
     }
@@ -167,27 +184,37 @@ Result<void> check_sources(const CommandLine& line, const KafkaRequest& request,
     return ok();
 }
 
-// Creates or configures a group. It makes the topic of --dead-letters, or lets it take them, only after the server has
-// checked the settings and the permissions, so that a refused command leaves no topic behind.
+// With `adopts`, it also lets an existing topic take dead letters.
+Result<void> make_dead_letter_topic(const CommandLine& line, const KafkaRequest& request, bool adopts) {
+    const std::string& target = request.settings().at(kDeadLetterSetting);
+    MR_TRY(const auto client, connect(line));
+    const std::pair<std::string, std::string> takes_letters{"errors.deadletterqueue.group.enable", "true"};
+    MR_TRY(const bool is_new, client->streams().create_topic(request.scope(), target, {.settings = {takes_letters}}));
+    if (!is_new && adopts)
+        MR_TRY_VOID(
+            client->streams().change_topic_settings({request.scope(), stream_of_topic(target)}, {takes_letters}));
+    return ok();
+}
+
+// Creates or configures a group, and only then makes the topic of --dead-letters, so that a refusal leaves none behind.
 Result<records::KafkaGroups> change_kafka_group(const CommandLine& line, const KafkaRequest& request,
                                                 const ShareGroupWords& share) {
-    if (!share.dead_letters) return call_kafka_groups(line, request);
+    Result<records::KafkaGroups> reply = call_kafka_groups(line, request);
+    if (!share.dead_letters || (!reply && !reply.error().is(ErrorCode::kInvalidArgument))) return reply;
+    if (reply) {
+        const Result<void> made = make_dead_letter_topic(line, request, request.action() == KafkaRequest::CONFIGURE);
+        if (made) return reply;
+        return Error{ErrorCode::kFailedPrecondition,
+                     "the group is ready, but its dead records will wait for their topic: " + made.error().detail() +
+                         ". Then run 'millrace group update' with --dead-letters"};
+    }
+    // The server refuses a topic that takes no letters yet. This dry run shows whether it refuses anything else.
     KafkaRequest trial = request;
     trial.set_action(KafkaRequest::CONFIGURE);
     trial.set_only_checks(true);
     trial.mutable_settings()->erase(kDeadLetterSetting);
     if (auto checked = call_kafka_groups(line, trial); !checked) return checked;
-    // Only the target can still be an invalid argument. A creation has no dry run, and succeeds if the target is fit.
-    const bool creates = request.action() == KafkaRequest::CREATE_SHARE;
-    trial = request;
-    trial.set_only_checks(!creates);
-    if (auto tried = call_kafka_groups(line, trial); tried ? creates : !tried.error().is(ErrorCode::kInvalidArgument))
-        return tried;
-    const std::string& target = request.settings().at(kDeadLetterSetting);
-    MR_TRY(const auto client, connect(line));
-    MR_TRY_VOID(client->streams().create_topic(request.scope(), target, {.partitions = 1}));
-    MR_TRY_VOID(client->streams().change_topic_settings({request.scope(), stream_of_topic(target)},
-                                                        {{"errors.deadletterqueue.group.enable", "true"}}));
+    MR_TRY_VOID(make_dead_letter_topic(line, request, true));
     return call_kafka_groups(line, request);
 }
 
@@ -228,8 +255,9 @@ int create_share_group(const CommandLine& line, const KafkaGroupWords& words, co
     if (const auto found = call_kafka_groups(line, *request); found && is_taken(found->groups(0)))
         return refuse({ErrorCode::kAlreadyExists, "group '" + kafka_text(words.group) + "' exists already"});
     if (const Result<void> checked = check_sources(line, *request, share); !checked) return fail(line, checked.error());
-    // Kafka's defaults would skip old records, hand out aborted ones, and use up all deliveries at once.
-    request->mutable_settings()->insert({{"share.auto.offset.reset", "earliest"},
+    // Kafka's defaults would skip old records, hand out aborted ones, mix up a key's, and repeat a failing one at once.
+    request->mutable_settings()->insert({{"millrace.share.order", "key"},
+                                         {"share.auto.offset.reset", "earliest"},
                                          {"share.isolation.level", "read_committed"},
                                          {"millrace.share.retry.ms", "1000"}});
     request->set_action(KafkaRequest::CREATE_SHARE);
@@ -241,8 +269,8 @@ int update_kafka_group(const CommandLine& line, const std::string& group, const 
     Result<KafkaRequest> request = request_about(group, share);
     if (!request) return fail_usage(line, request.error());
     if (request->settings().empty())
-        return fail_usage(line,
-                          {ErrorCode::kInvalidArgument, "say what changes, with --order, --dead-letters or --set"});
+        return fail_usage(line, {ErrorCode::kInvalidArgument,
+                                 "say what changes, with --order, --dead-letters, --subscriber or --set"});
     // Settings may precede their group, so a misspelt name would go unnoticed.
     const auto found = call_kafka_groups(line, *request);
     if (!found) return fail(line, found.error());
@@ -252,6 +280,27 @@ int update_kafka_group(const CommandLine& line, const std::string& group, const 
     request->set_action(KafkaRequest::CONFIGURE);
     const auto reply = change_kafka_group(line, *request, share);
     return reply ? report_group_change(line, *request, "updated", true) : fail(line, reply.error());
+}
+
+int retry_share_group(const CommandLine& line, const std::string& group) {
+    Result<KafkaRequest> request = request_about(group, {});
+    if (!request) return fail_usage(line, request.error());
+    request->set_action(KafkaRequest::RETRY);
+    const auto reply = call_kafka_groups(line, *request);
+    if (!reply) return fail(line, reply.error());
+    if (!reply->troubles().empty()) return fail(line, server::unfinished_retry(*reply));
+    const auto dead = [](std::int64_t count) { return counted(static_cast<std::uint64_t>(count), "dead record"); };
+    const nlohmann::ordered_json json{{"scope", request->scope()},
+                                      {"group", request->group()},
+                                      {"retried_records", reply->retried()},
+                                      {"unavailable_records", reply->not_retried()}};
+    const int code =
+        report_done(line, line.json() ? server::json_text(json)
+                                      : "group " + kafka_text(group) + " gets " + dead(reply->retried()) + " again");
+    if (reply->not_retried() == 0) return code;
+    return fail(line, {ErrorCode::kNotFound,
+                       "the queue cannot find " + dead(reply->not_retried()) +
+                           " in its topics any more. If there are dead letters, write them to a topic again"});
 }
 
 int run_kafka_group(const CommandLine& line, const KafkaGroupWords& words, std::optional<Error> if_missing) {
@@ -267,11 +316,14 @@ int run_kafka_group(const CommandLine& line, const KafkaGroupWords& words, std::
                             : *if_missing);
     }
     request.set_action(words.action);
+    request.set_force(words.is_forced);
     if (words.action == KafkaRequest::RESET) {
         if (const Result<void> parsed = add_reset(line, words, request); !parsed)
             return fail_usage(line, parsed.error());
     }
     const auto reply = call_kafka_groups(line, request);
+    if (!reply && reply.error().detail().ends_with("force the change"))
+        return fail(line, {reply.error().code(), reply.error().detail() + " with --force"});
     if (!reply) return fail(line, reply.error());
     const std::string name = "Kafka group " + TableText{}.field(words.group);
     if (words.action == KafkaRequest::DELETE) {
@@ -351,6 +403,7 @@ void delete_kafka_groups(const CommandLine& line, StreamManager& streams, const 
         return warn("Kafka groups", scopes ? "the scope exists again" : scopes.error().detail());
     KafkaRequest request;
     request.set_action(KafkaRequest::DELETE);
+    request.set_force(true);
     request.set_scope(scope);
     for (const records::KafkaGroup& group : list->groups()) {
         request.set_group(group.id());

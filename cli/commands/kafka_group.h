@@ -17,17 +17,20 @@ struct KafkaGroupWords {
     std::string group;                  // SCOPE/ID
     std::string to{};                   // for a reset
     std::vector<std::string> topics{};  // likewise; empty means all of the group
+    bool is_forced = false;             // also while workers hold records
 };
 
 struct ShareGroupWords {
     std::string order{};
     std::optional<std::string> dead_letters{};
     std::vector<std::string> settings{};  // NAME=VALUE
+    bool is_subscriber = false;
 };
 
 // Parses SCOPE/ID. The id may be any text.
 Result<GroupName> parse_kafka_group(const std::string& text);
-// Both return the exit code.
+// These return the exit code.
+int retry_share_group(const CommandLine& line, const std::string& group);
 int create_share_group(const CommandLine& line, const KafkaGroupWords& words, const ShareGroupWords& share,
                        bool if_not_exists);
 int update_kafka_group(const CommandLine& line, const std::string& group, const ShareGroupWords& share);

@@ -31,6 +31,7 @@ int run_work(const CommandLine& line, const WorkArguments& arguments) {
         if (!time) return fail_usage(line, Error{time.error()}.while_doing("--until-idle"));
         options.until_idle = *time;
     }
+    if (const Result<void> forked = leave_duties_of_init(); !forked) return fail(line, forked.error());
     const auto client = connect(line);
     if (!client) return fail_usage(line, client.error());
     const auto queue = (*client)->open_queue(*name);
@@ -46,6 +47,7 @@ void add_work_command(CLI::App& root, CommandLine& line) {
         "RECORD_KEY,\n"
         "RECORD_TOPIC, RECORD_PARTITION, RECORD_OFFSET, RECORD_DELIVERIES and RECORD_FIELDS (JSON with the headers).\n"
         "Status 0 accepts the record, 65 rejects it, and any other releases it for another try.\n"
+        "If the program cannot start, or ends with 126 or 127, the command stops, and the record stays.\n"
         "After Ctrl-C or SIGTERM, the running programs finish.\n"
         "Examples:\n"
         "  millrace work shop/mail --parallel 16 -- ./send-mail\n"
@@ -58,7 +60,8 @@ void add_work_command(CLI::App& root, CommandLine& line) {
         ->type_name("N")
         ->capture_default_str();
     add_text_option(*work, "--until-idle", arguments->until_idle,
-                    "End after this time without work, once the group has finished all records")
+                    "End after this time without work, once the group has finished all records. The status is 1 if "
+                    "it has dropped some, or if only failing ones remain")
         ->type_name("SECONDS");
     add_client_options(*work, line);
     work->callback([&line, arguments] { line.action = [&line, arguments] { return run_work(line, *arguments); }; });

@@ -21,6 +21,11 @@
 namespace millrace {
 namespace {
 
+// A filter of the program's output, as after `exec > >(tee log)`, gets this long to end by itself.
+constexpr int kLastOutputMs = 250;
+
+int status_as_in_shell(int status) { return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status); }
+
 std::vector<char*> pointers_to(std::vector<std::string>& texts) {
     std::vector<char*> pointers(texts.size() + 1);
     for (std::size_t i = 0; i < texts.size(); ++i) pointers[i] = texts[i].data();
@@ -51,6 +56,32 @@ Result<std::string> find_program(const std::string& name) {
     return Error{ErrorCode::kNotFound, "'" + name + "' is no executable file" + (is_path ? "" : " in PATH")};
 }
 
+Result<void> leave_duties_of_init() {
+    if (::getpid() != 1) return ok();
+    // The kernel drops a signal for the first process, unless that handles or blocks it.
+    sigset_t passed;
+    sigset_t before;
+    ::sigemptyset(&passed);
+    for (const int number : {SIGCHLD, SIGHUP, SIGINT, SIGQUIT, SIGTERM}) ::sigaddset(&passed, number);
+    std::signal(SIGCHLD, SIG_DFL);
+    ::pthread_sigmask(SIG_BLOCK, &passed, &before);
+    const pid_t id = ::fork();
+    if (id < 0) return Error{ErrorCode::kIo, "cannot start a process: " + std::generic_category().message(errno)};
+    if (id == 0) {
+        ::pthread_sigmask(SIG_SETMASK, &before, nullptr);
+        return ok();
+    }
+    for (siginfo_t received{};;) {
+        // A terminal's signal reaches both processes by itself.
+        if (::sigwaitinfo(&passed, &received) > 0 && received.si_signo != SIGCHLD && received.si_code != SI_KERNEL)
+            ::kill(id, received.si_signo);
+        int status = 0;
+        for (pid_t ended = 0; (ended = ::waitpid(-1, &status, WNOHANG)) > 0;) {
+            if (ended == id) ::_exit(status_as_in_shell(status));
+        }
+    }
+}
+
 Result<void> Child::start(const std::string& path, std::vector<std::string> arguments, const Variables& variables,
                           std::string_view input) {
     // Unlike a pipe, a file never makes this thread wait for the program.
@@ -64,6 +95,7 @@ Result<Descriptor> Child::start_for_output(const std::string& path, std::vector<
     std::array<int, 2> ends{};
     if (::pipe2(ends.data(), O_CLOEXEC) != 0) return cannot_run(path, errno);
     Descriptor output{ends[0]};
+    may_leave_processes_ = true;
     MR_TRY_VOID(launch(path, std::move(arguments), {}, Descriptor{ends[1]}, STDOUT_FILENO));
     return output;
 }
@@ -104,7 +136,7 @@ Result<void> Child::launch(const std::string& path, std::vector<std::string> arg
             (void)(tether_own_group(tether_[0]) && tether_own_group(tether_[1]));
             ::syscall(SYS_close_range, STDERR_FILENO + 1, ends[1] - 1, 0);
             ::syscall(SYS_close_range, ends[1] + 1, ~0U, 0);
-            ::execve(path.c_str(), argv.data(), envp.data());
+            ::execvpe(path.c_str(), argv.data(), envp.data());
         }
         const int cause = errno;
         (void)::write(ends[1], &cause, sizeof cause);
@@ -131,11 +163,19 @@ std::optional<int> Child::wait(std::chrono::milliseconds at_most) {
     pollfd ended{ended_.number(), POLLIN, 0};
     ::poll(&ended, 1, static_cast<int>(at_most.count()));
     int status = 0;
-    if (::waitpid(id_, &status, WNOHANG) != id_) return std::nullopt;
-    if (status != 0) ::kill(-id_, SIGKILL);
+    if (::waitpid(id_, &status, WNOHANG | WUNTRACED) != id_) return std::nullopt;
+    if (WIFSTOPPED(status)) {
+        stop_ = WSTOPSIG(status) == SIGTTIN || WSTOPSIG(status) == SIGTTOU ? Stop::kForTerminal : Stop::kBySignal;
+        return std::nullopt;
+    }
+    if (status != 0 || !may_leave_processes_) {
+        for (int left = kLastOutputMs; left > 0 && status == 0 && ::kill(-id_, 0) == 0; left -= 2)
+            ::poll(nullptr, 0, 2);
+        ::kill(-id_, SIGKILL);
+    }
     for (const Descriptor& end : tether_) ::fcntl(end.number(), F_SETFL, 0);
     id_ = -1;
-    return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
+    return status_as_in_shell(status);
 }
 
 void Child::terminate(std::chrono::milliseconds at_most) {

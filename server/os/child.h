@@ -7,11 +7,13 @@
 
 #include <array>
 #include <chrono>
+#include <cstdint>
 #include <ctime>
 #include <map>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "server/os/files.h"
@@ -20,6 +22,10 @@ namespace millrace {
 
 // Searches PATH unless the name has a slash. Errors: kNotFound.
 Result<std::string> find_program(const std::string& name);
+
+// As the first process of a container, this forks, and only the new process returns. The first one collects orphans,
+// passes signals on, and ends with the other's status. REQUIRES: the process has no further thread. Errors: kIo.
+Result<void> leave_duties_of_init();
 
 class Child {
 public:
@@ -32,7 +38,7 @@ public:
     // Kills the program's process group, unless wait() has seen its end.
     ~Child();
 
-    // Call it once. `arguments` begin with the program's name. Errors: kIo.
+    // Call it once. `arguments` begin with the program's name. A script without `#!` runs in sh. Errors: kIo.
     Result<void> start(const std::string& path, std::vector<std::string> arguments, const Variables& variables,
                        std::string_view input);
     // Like start(), but the program shares this process's input, and the result reads its output. The program has no
@@ -41,8 +47,11 @@ public:
     // Sends SIGTERM to the program's process group, and waits this long for the program. The destructor does the rest.
     void terminate(std::chrono::milliseconds at_most);
     // Returns the exit status, or 128 plus the number of a signal. Returns nothing while the program runs.
-    // Unless the status is 0, this kills the rest of the program's process group.
+    // This kills the rest of the program's process group, unless a program of start_for_output() has succeeded.
     std::optional<int> wait(std::chrono::milliseconds at_most);
+    // Whether wait() has seen the program stop since the last call, and why.
+    enum class Stop : std::uint8_t { kNone, kBySignal, kForTerminal };
+    Stop take_stop() { return std::exchange(stop_, Stop::kNone); }
     // Ctrl-Z and SIGSTOP suspend this process, but not the program. The kernel then resumes this process at `when`, a
     // time of now_ns(), so that it can kill the program. Each call replaces the previous one, and may precede start().
     void resume_parent_at(std::chrono::nanoseconds when);
@@ -53,6 +62,8 @@ private:
                         const Descriptor& descriptor, int standard);
 
     int id_ = -1;
+    bool may_leave_processes_ = false;
+    Stop stop_ = Stop::kNone;
     Descriptor ended_;
     std::array<Descriptor, 2> tether_;  // a pipe that kills the process group when it closes
     std::optional<timer_t> alarm_;

@@ -186,8 +186,9 @@ Task<Result<QueueCalls::Topics>> QueueCalls::admit(const Caller& caller, WorkerG
     }
     if (!topics.empty()) co_return topics;
     if (!afresh) co_return co_await admit(caller, workers, request, true);
-    co_return Error{ErrorCode::kNotFound,
-                    "the share group has no topic; create it again, or add one with 'millrace group reset --stream'"};
+    co_return Error{
+        ErrorCode::kNotFound,
+        "the share group has no topic; create the topic again, or add one with 'millrace group reset --stream'"};
 }
 
 std::vector<std::int32_t> QueueCalls::owners_of(WorkerGroup& workers, const Topics& topics, Reply& reply) const {

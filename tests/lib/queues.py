@@ -12,10 +12,14 @@ from collections.abc import Iterable
 from typing import Any
 
 from lib import ROOT
-from lib.harness import run, wait_for
+from lib.harness import MILLRACE, THREE_LOOPS, Result, Server, run, wait_for
 from lib.kafka import JAVA, QUIET, KafkaCase, Program, class_path, installed, kcat, output_of
+from lib.rest_client import Rest
 
 PROGRAMS = ROOT / "tests/system/kafka"
+NO_PAUSE = ("--set", "millrace.share.retry.ms=0")
+LONG_LOCKS = ("--set", "share.record.lock.duration.ms=3600000")
+GROUP = {"scope": "kafka", "id": "g_1"}
 Work = dict[str, Any]
 
 
@@ -91,3 +95,33 @@ class QueueCase(KafkaCase):
         self.assertEqual(len(places_of(work)), total, group)
         self.assertEqual(disorders(work)[:3], [], group)
         return work
+
+
+class WorkersCase(QueueCase):
+    def start(self, *options: str, partitions: int = 1, server: Iterable[str] = ()) -> None:
+        """Starts a server without a Kafka port."""
+        self.node = Server(self.path("data"), *(self.secrets.options if self.secrets else ()), *THREE_LOOPS, *server)
+        self.node.secrets = self.secrets
+        self.addCleanup(self.node.close)
+        self.controller = self.node.start().controller
+        self.rest = Rest(self.node.http)
+        self.create_topic("jobs", partitions)
+        self.create_queue("g_1", "--order", "key", "--dead-letters", "failed", *NO_PAUSE, *(options or LONG_LOCKS))
+
+    def write(self, *lines: str) -> None:
+        self.cli("write", "kafka/jobs", "--key-field", 1, stdin="\n".join(lines).encode())
+
+    def take(self, limit: int = 10, wait: int = 60, **query: object) -> list[dict[str, Any]]:
+        return self.rest("takeRecords", **GROUP, limit=limit, wait=wait, **query)["records"]
+
+    def settle(self, verdict: str, record: dict[str, Any]) -> str:
+        reply = self.rest("settleRecords", {verdict: [record["receipt"]]}, **GROUP)
+        (outcome,) = (name for name, receipts in reply.items() if receipts == [record["receipt"]])
+        return outcome
+
+    def attempt(self, *words: str) -> Result:
+        return run(*words, controller=self.controller)
+
+    def work(self, script: str, *arguments: str) -> Program:
+        command = [MILLRACE, "work", "kafka/g_1", "--controller", self.controller, "--parallel", "2"]
+        return self.program(f"work-{next(self.names)}", [*command, "--", "sh", "-c", script, "sh", *arguments])

@@ -211,7 +211,7 @@ class LossesTest(QueueCase):
             return sorted(map(int, kcat(self.brokers, "-C", "-e", "-t", "jobs", "-f", "%o ").split()))
 
         self.cli("stream", "update", "kafka/jobs", "--partitions", 1, "--yes")
-        self.create_queue("g", "--set", "millrace.share.retry.ms=0")
+        self.create_queue("g", "--order", "none", "--set", "millrace.share.retry.ms=0")
         before, receipts = offsets(), []
         for _ in before:
             receipts.append(self.rest("takeRecords", scope="kafka", id="g", wait=60)["records"][0]["receipt"])
@@ -305,7 +305,7 @@ class LossesTest(QueueCase):
         self.finish_one("g")
         self.rest("takeRecords", scope="kafka", id="g", wait=60)
         self.assertNotIn("dropped its progress", self.node.log_tail())
-        self.cli("group", "reset", "kafka/g", "--to", "tail")
+        self.cli("group", "reset", "kafka/g", "--to", "tail", "--force")
         self.node.logged("dropped its progress group=kafka/g .* cause=reset from=1 to=3 locks=1")
         self.produce(2, 1)
         self.cli("group", "delete", "kafka/g")

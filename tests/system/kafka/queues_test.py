@@ -18,46 +18,12 @@ from unittest import mock
 from lib import ROOT, tiers
 from lib.bookies import new_address
 from lib.frame_proxy import FrameProxy
-from lib.harness import MILLRACE, THREE_LOOPS, Result, Server, run, wait_for
+from lib.harness import MILLRACE, run, wait_for
 from lib.kafka import KAFKA_PORT, Program, kcat, output_of
 from lib.nodes import Nodes, needs_zookeeper
-from lib.queues import QueueCase
+from lib.queues import GROUP, LONG_LOCKS, NO_PAUSE, QueueCase, WorkersCase
 from lib.rest_client import Rest
 from lib.secure import Secrets
-
-NO_PAUSE = ("--set", "millrace.share.retry.ms=0")
-LONG_LOCKS = ("--set", "share.record.lock.duration.ms=3600000")
-GROUP = {"scope": "kafka", "id": "g_1"}
-
-
-class WorkersCase(QueueCase):
-    def start(self, *options: str, partitions: int = 1) -> None:
-        """Starts a server without a Kafka port."""
-        self.node = Server(self.path("data"), *(self.secrets.options if self.secrets else ()), *THREE_LOOPS)
-        self.node.secrets = self.secrets
-        self.addCleanup(self.node.close)
-        self.controller = self.node.start().controller
-        self.rest = Rest(self.node.http)
-        self.create_topic("jobs", partitions)
-        self.create_queue("g_1", "--order", "key", "--dead-letters", "failed", *NO_PAUSE, *(options or LONG_LOCKS))
-
-    def write(self, *lines: str) -> None:
-        self.cli("write", "kafka/jobs", "--key-field", 1, stdin="\n".join(lines).encode())
-
-    def take(self, limit: int = 10, wait: int = 60, **query: object) -> list[dict[str, Any]]:
-        return self.rest("takeRecords", **GROUP, limit=limit, wait=wait, **query)["records"]
-
-    def settle(self, verdict: str, record: dict[str, Any]) -> str:
-        reply = self.rest("settleRecords", {verdict: [record["receipt"]]}, **GROUP)
-        (outcome,) = (name for name, receipts in reply.items() if receipts == [record["receipt"]])
-        return outcome
-
-    def attempt(self, *words: str) -> Result:
-        return run(*words, controller=self.controller)
-
-    def work(self, script: str, *arguments: str) -> Program:
-        command = [MILLRACE, "work", "kafka/g_1", "--controller", self.controller, "--parallel", "2"]
-        return self.program(f"work-{next(self.names)}", [*command, "--", "sh", "-c", script, "sh", *arguments])
 
 
 class HttpTest(WorkersCase):
@@ -87,10 +53,14 @@ class HttpTest(WorkersCase):
         self.wait_for_queue("g_1", dead=1, locked=1)
         self.assertEqual(self.cli("read", "kafka/failed"), b"b 1\n")
 
-        self.rest("resetKafkaGroup", {"to": "head"}, scope="kafka", group="g_1")
+        self.refused(
+            self.attempt("group", "reset", "kafka/g_1", "--kafka", "--to", "head"), 1, "hold 1 record", "--force"
+        )
+        self.rest("deleteKafkaGroup", None, 412, scope="kafka", group="g_1")
+        self.rest("resetKafkaGroup", {"to": "head"}, scope="kafka", group="g_1", force="true")
         self.assertEqual(self.settle("accept", last), "lost")
         self.assertEqual([(one["offset"], one["deliveries"]) for one in self.take()], [(0, 1), (1, 1)])
-        self.rest("deleteKafkaGroup", scope="kafka", group="g_1")
+        self.rest("deleteKafkaGroup", scope="kafka", group="g_1", force="true")
         self.assertIn("group create --share", self.rest("takeRecords", None, 404, **GROUP)["message"])
 
     @tiers.second
@@ -125,15 +95,16 @@ class HttpTest(WorkersCase):
         self.assertEqual(self.rest("settleRecords", body, **GROUP)["done"], [good])
 
     @tiers.second
-    def test_a_recreated_topic_needs_a_reset(self) -> None:
+    def test_a_recreated_topic_stays_in_its_group(self) -> None:
         self.start()
         self.assertEqual(self.take(wait=0), [])
         self.cli("stream", "delete", "kafka/jobs", "--seal")
+        self.assertIn(
+            "has no topic", wait_for(lambda: self.rest.ask("takeRecords", **GROUP).body.get("message"), "404")
+        )
         self.create_topic("jobs", 1)
         self.write("a")
-        self.assertIn("group reset --stream", self.rest("takeRecords", None, 404, **GROUP)["message"])
-        self.cli("group", "reset", "kafka/g_1", "--kafka", "--stream", "jobs", "--to", "head")
-        self.assertEqual([one["text"] for one in self.take()], ["a"])
+        self.assertEqual(self.cli("work", "kafka/g_1", "--until-idle", 0, "--", "cat"), b"a")
 
     @tiers.second
     def test_a_worker_needs_the_group_and_its_topics(self) -> None:
@@ -235,7 +206,7 @@ class CommandTest(WorkersCase):
         work.close()
         await_end(second)
         self.cli("group", "update", "kafka/g_1", *LONG_LOCKS)
-        self.cli("group", "reset", "kafka/g_1", "--kafka", "--to", "head")
+        self.cli("group", "reset", "kafka/g_1", "--kafka", "--to", "head", "--force")
         work = self.work(script)
         program(0)
         work.process.send_signal(signal.SIGINT)
@@ -251,9 +222,9 @@ class CommandTest(WorkersCase):
         program = Path(f"/proc/{work.wait_for(work.events, 'a program')[0]['pid']}/cwd")
         wait_for(lambda: not program.exists(), "the program's end")
 
-    def test_the_children_of_a_program_end_with_its_worker_and_with_its_failure_but_not_with_its_success(self) -> None:
+    def test_the_children_of_a_program_end_with_its_worker_and_with_the_program(self) -> None:
         def child_of(script: str) -> tuple[Program, Path]:
-            self.cli("group", "reset", "kafka/g_1", "--kafka", "--to", "head")
+            self.cli("group", "reset", "kafka/g_1", "--kafka", "--to", "head", "--force")
             work = self.work("""while [ -e keep ]; do sleep 0.1; done & echo '{"pid":' $! '}'; """ + script)
             return work, Path(f"/proc/{work.wait_for(work.events, 'a child')[0]['pid']}/cwd")
 
@@ -270,9 +241,7 @@ class CommandTest(WorkersCase):
         work, child = child_of("[ $RECORD_DELIVERIES = 2 ]")
         self.wait_for_queue("g_1", waiting=0, locked=0, dead=0)
         wait_for(lambda: not child.exists(), "the child's end after a failure")
-        work.process.terminate()
-        work.finish()
-        self.assertTrue(Path(f"/proc/{work.events()[1]['pid']}/cwd").exists())
+        wait_for(lambda: not Path(f"/proc/{work.events()[1]['pid']}/cwd").exists(), "the child's end after a success")
 
     @tiers.night
     def test_a_long_program_keeps_its_lock(self) -> None:
@@ -345,13 +314,13 @@ class CommandTest(WorkersCase):
         self.start()
         create = ("group", "create", "shop/mail", "orders", "--share")
         self.create_topic("orders", 1, scope="shop")
-        self.cli(*create, "--order", "key")
+        self.cli(*create, "--set", "share.delivery.count.limit=7")
         self.refused(self.attempt("scope", "delete", "shop"), 1, "not empty")
         self.assertEqual(self.cli("group", "list", "shop", "--kafka"), b"mail\n")
         self.assertEqual(self.done(self.attempt("scope", "delete", "shop", "--recursive")).err, "")
         self.create_topic("orders", 1, scope="shop")
         self.cli(*create)
-        self.assertNotIn(b"millrace.share.order", self.cli("group", "describe", "shop/mail"))
+        self.assertNotIn(b"share.delivery.count.limit", self.cli("group", "describe", "shop/mail"))
         self.cli("write", "shop/orders", stdin=b"a\n")
         taken = self.rest("takeRecords", scope="shop", id="mail", wait=60)["records"]
         self.assertEqual([one["text"] for one in taken], ["a"])
@@ -407,10 +376,6 @@ class CommandTest(WorkersCase):
         ):
             with self.subTest(words):
                 self.refused(self.attempt(*words.split()), code, part)
-        self.write("a")
-        Path(self.path("empty")).touch(0o755)
-        self.refused(self.attempt("work", "kafka/g_1", "--", self.path("empty")), 1, "Exec format error")
-        self.wait_for_queue("g_1", waiting=1, locked=0)
 
 
 @tiers.second
@@ -425,7 +390,6 @@ class PageTest(QueueCase):
         said = output_of(["bash", "-e", "-o", "pipefail", "-c", script], cwd=self.directory, env=variables).decode()
         self.assertRegex(said, r"(?s)mail to ann: ann ordered\n.*mail to ann: ann paid\n")
         self.assertIn('"done":["1:orders:0:4:', said)
-        self.assertIn("\nnobody ordered\n", said)
         self.assertRegex(said, r"orders +0 +5 +0 +0 +1 +0\b")
         source = re.search(r"```python\n(.*?)```", page, re.DOTALL)[1]
         program = self.program("python", [sys.executable, "-u", "-c", source])
