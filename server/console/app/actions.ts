@@ -243,13 +243,53 @@ export function sealStream(name: StreamName): void {
   });
 }
 
+/** Names the groups and bookmarks that depend on a stream, as far as the user may see them. */
+async function dependentsOf(stream: Stream): Promise<string[]> {
+  const query = { stream: fullName(stream) };
+  const [readers, kafka, bookmarks, ofScope] = await Promise.all([
+    api.groups(query),
+    api.kafkaGroups(query),
+    api.bookmarks(query),
+    stream.topic && api.kafkaGroups({ scope: stream.scope, limit: 500 }),
+  ]);
+  const stalled = ofScope ? ofScope.groups.filter((one) => one.dead_letters === stream.topic?.name) : [];
+  const sentence = (names: string[], total: number, start: string, end: string) =>
+    names.length === 0
+      ? []
+      : [`${start} ${names.slice(0, 5).join(", ")}${total > 5 ? ` and ${total - 5} more` : ""}${end}`];
+  const names = (groups: { scope: string; group: string }[]) => groups.map((one) => `${one.scope}/${one.group}`);
+  return [
+    ...sentence(
+      names(stalled),
+      stalled.length,
+      "It takes the dead letters of",
+      ". Their keys then stall at a dead record.",
+    ),
+    ...sentence(names([...readers.groups, ...kafka.groups]), readers.total + kafka.total, "These groups read it:", "."),
+    ...sentence(
+      bookmarks.bookmarks.map((one) => `${one.scope}/${one.bookmark}`),
+      bookmarks.total,
+      "These bookmarks lie in it:",
+      ".",
+    ),
+  ];
+}
+
 export function deleteStream(stream: Stream): void {
   const isSealed = stream.state === "sealed";
+  const dependents = h("div", {}, h("p", {}, "Looking for groups and bookmarks that depend on it…"));
+  const show = (lines: string[]) =>
+    render(
+      dependents,
+      lines.map((line) => h("p", { class: "problem" }, line)),
+    );
+  dependentsOf(stream).then(show, () => show(["The console could not learn which groups and bookmarks depend on it."]));
   confirmChange({
     title: `Delete ${fullName(stream)}?`,
     content: [
       h("p", {}, "This permanently deletes the stream and all its events."),
       !isSealed && h("p", {}, "The stream is still active, so the console seals it first. Its writers fail."),
+      dependents,
     ],
     verb: isSealed ? "Delete stream" : "Seal and delete",
     typeToConfirm: fullName(stream),

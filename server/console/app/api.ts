@@ -241,6 +241,7 @@ export interface Queue {
   dying_records: number;
   dead_records: number;
   workable_records: number;
+  delivery_limit: number | null;
   oldest_age_ms: number | null;
   trouble: string | null;
 }
@@ -248,6 +249,7 @@ export interface Queue {
 export interface KafkaGroup extends GroupName {
   type: "classic" | "consumer" | "share";
   queue?: Queue;
+  dead_letters?: string;
   state: string;
   protocol_type: string | null;
   protocol: string | null;
@@ -266,7 +268,12 @@ export interface KafkaGroupDetails extends KafkaGroup {
     end_offset: number | null;
     lag_records: number | null;
     member: string | null;
-    queue?: Queue & { blocking_offset: number | null; blocked_records: number; blocking_holder: string | null };
+    queue?: Queue & {
+      blocking_offset: number | null;
+      blocked_records: number;
+      blocking_holder: string | null;
+      failing_record: { offset: number; key: string | null; deliveries: number; next_try_ms: number | null } | null;
+    };
   }[];
   settings?: Record<string, string>;
 }
@@ -427,9 +434,10 @@ export const api = {
   updatePolicies: (name: StreamName, policies: object) => call("POST", `${own(name)}/policies`, policies),
   resetGroup: (name: GroupName, to: string) =>
     call<{ dropped_streams: string[] }>("POST", `${ofGroup(name)}/reset`, { to }),
-  resetKafkaGroup: (name: GroupName, to: string) => call("POST", ofKafkaGroup(name, "/reset"), { to }),
+  resetKafkaGroup: (name: GroupName, to: string, force: boolean) =>
+    call("POST", `${ofKafkaGroup(name, "/reset")}&force=${force}`, { to }),
   deleteBookmark: (one: Bookmark) => call("DELETE", `api/v1/bookmarks/${inPath(one.scope)}/${inPath(one.bookmark)}`),
-  deleteKafkaGroup: (name: GroupName) => call("DELETE", ofKafkaGroup(name)),
+  deleteKafkaGroup: (name: GroupName, force: boolean) => call("DELETE", `${ofKafkaGroup(name)}&force=${force}`),
   deleteGroup: (name: GroupName) =>
     call("DELETE", `v1/scopes/${inPath(name.scope)}/readergroups/${inPath(name.group)}`),
 };

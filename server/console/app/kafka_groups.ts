@@ -99,7 +99,7 @@ export async function worstKafkaLag({ scope, stream, topic }: Stream): Promise<K
 
 function queueTiles({ scope, queue, settings = {}, lag_unknown }: KafkaGroupDetails): HTMLElement[] {
   const letters = settings["errors.deadletterqueue.topic.name"];
-  const dying = !!queue?.dying_records && `${count(queue.dying_records)} more are dying`;
+  const dying = !!queue?.dying_records && `${counted(queue.dying_records, "letter")} not written yet`;
   const order = settings["millrace.share.order"] === "key" ? "each key in order" : "in any order";
   return [
     tile("Waiting", orDash(queue?.waiting_records), lag_unknown ? "at least" : "records"),
@@ -115,42 +115,70 @@ function queueTiles({ scope, queue, settings = {}, lag_unknown }: KafkaGroupDeta
   ];
 }
 
-function blockage(scope: string, { topic, partition, queue }: Partition): Child {
+function recordLink(scope: string, { topic, partition }: Partition, offset: number): HTMLElement {
+  const href = `${topicLink(scope, topic).hash}?tab=events&start=offset&partition=${partition}&offset=${offset}`;
+  return h("a", { href }, `offset ${count(offset)}`);
+}
+
+function blockage(scope: string, row: Partition): Child {
+  const { queue } = row;
   if (!queue || queue.blocking_offset === null) return "–";
-  const href = `${topicLink(scope, topic).hash}?tab=events&start=offset&partition=${partition}&offset=${queue.blocking_offset}`;
   const holder = !!queue.blocking_holder && [", held by ", text(queue.blocking_holder)];
+  return [`${count(queue.blocked_records)} behind `, recordLink(scope, row, queue.blocking_offset), holder];
+}
+
+function failure(scope: string, row: Partition): Child {
+  const record = row.queue?.failing_record;
+  if (!record) return "–";
+  const limit = row.queue?.delivery_limit;
+  const wait = record.next_try_ms;
   return [
-    `${count(queue.blocked_records)} behind `,
-    h("a", { href }, `offset ${count(queue.blocking_offset)}`),
-    holder,
+    record.key !== null && ["key ", text(record.key), " at "],
+    recordLink(scope, row, record.offset),
+    `, delivery ${count(record.deliveries)}${limit ? ` of ${count(limit)}` : " without a limit"}, `,
+    wait === null ? "at a worker" : wait > 0 ? `next try in ${duration(wait)}` : "waits for a worker",
   ];
+}
+
+/** A queue refuses a change while its workers hold records, unless the user ticks this box. */
+function forceChoice(group: KafkaGroup): { field: Child; isChosen(): boolean } {
+  const box = h("input", { type: "checkbox", name: "force" });
+  const held = counted(group.queue?.locked_records ?? 0, "record");
+  const field = group.type === "share" && [
+    h("p", {}, `Its workers hold ${held} now. If they lose their locks, a key can be at two workers.`),
+    h("label", { class: "choice" }, box, "Force it, even while workers hold records"),
+  ];
+  return { field, isChosen: () => box.checked };
 }
 
 function resetKafkaGroup(group: KafkaGroup): void {
   const place = placeChoice("In this browser's zone. The group continues at the first record with such a timestamp.");
+  const force = forceChoice(group);
   confirmChange({
     title: `Reset ${nameOf(group)}?`,
     content: [
       h("p", {}, "This replaces the group's offsets in all its topics. Stop its consumers first."),
       place.fields,
+      force.field,
     ],
     verb: "Reset group",
     typeToConfirm: nameOf(group),
     async apply() {
-      await api.resetKafkaGroup(group, place.chosen());
+      await api.resetKafkaGroup(group, place.chosen(), force.isChosen());
       return `Reset the group ${nameOf(group)}.`;
     },
   });
 }
 
 function deleteKafkaGroup(group: KafkaGroup): void {
+  const force = forceChoice(group);
   confirmChange({
     title: `Delete ${nameOf(group)}?`,
-    content: [h("p", {}, "This permanently deletes the group's offsets. Stop its consumers first.")],
+    content: [h("p", {}, "This permanently deletes the group's offsets. Stop its consumers first."), force.field],
     verb: "Delete group",
     typeToConfirm: nameOf(group),
     async apply() {
-      await api.deleteKafkaGroup(group);
+      await api.deleteKafkaGroup(group, force.isChosen());
       location.hash = "#/groups";
       return `Deleted the group ${nameOf(group)}.`;
     },
@@ -174,6 +202,7 @@ export function kafkaGroupPage(signal: AbortSignal, name: GroupName): Page {
     { title: "Dead", cell: (row) => orDash(row.queue?.dead_records), class: "number minor" },
     { title: "Oldest", cell: (row) => age(row.queue), class: "number minor" },
     { title: "Blocked", cell: (row) => blockage(name.scope, row) },
+    { title: "Failing", cell: (row) => failure(name.scope, row) },
   ];
   const kind = h("span");
   const actions = h("div", { class: "tools" });

@@ -182,7 +182,7 @@ export function groupsPanel(signal: AbortSignal, stream: string, { onList, searc
   search?.addEventListener("input", () => go(0));
   const nothing = () =>
     search?.value
-      ? empty("No group matches")
+      ? empty("No reader group matches")
       : empty("No reader groups", "Start one with ", h("code", {}, readCommand(stream)), ".");
   const reload = poll(signal, {
     everyMs: 2000,

@@ -283,7 +283,7 @@ class ConsoleTest(InBrowser, ShellTest):
         browser.see("s/other")
         self.assertEqual(rest("searchGroups")["total"], 1)
         browser.fill(search="nothing")
-        browser.see("No group matches")
+        browser.see("No reader group matches")
 
     @tiers.second
     def test_a_whole_event_filters_and_subjects(self):
@@ -655,6 +655,24 @@ class TopicsTest(InBrowser, KafkaCase):
         self.look("queue")
         browser.click("offset 0")
         self.see_first_record(1, 0)
+
+    @tiers.second
+    def test_a_queue_shows_a_failing_record_and_resists_a_reset(self):
+        self.produce("web_orders", 1, [0])
+        self.cli("group", "create", "kafka/mail", "--stream", "kafka/web_orders", "--share", "--dead-letters", "dead")
+        rest, queue = Rest(self.running.http), {"scope": "kafka", "id": "mail"}
+        (record,) = rest("takeRecords", **queue, wait=20)["records"]
+        rest("settleRecords", {"release": [record["receipt"]]}, **queue)
+        rest("takeRecords", **queue, wait=20)
+        browser.click("Groups")
+        browser.click("kafka/mail")
+        browser.see(f"key {record['key']} at offset 0, delivery 2 of 5, at a worker")
+        browser.click("Reset")
+        browser.see("Its workers hold 1 record now")
+        browser.click("Cancel")
+        browser.click("dead")
+        browser.click("Delete")
+        browser.see("It takes the dead letters of kafka/mail")
 
 
 @tiers.second
