@@ -7,6 +7,8 @@
   failover  Four such workers run at full speed on three nodes, and then the partition's node is killed.
   story     On three nodes the load rises, workers join, and the partition's node is killed. It gives the manual's plot.
   join      A second member joins a consumer group on 12 partitions, and waits for its own, on Millrace and on Kafka.
+  cost      The CPU time of server and worker for a record of 100 bytes: the C++ client, and confluent-kafka's consumer.
+  idle      The CPU time of the server and of `millrace work --parallel 64` on an empty queue.
 
 The story and the failover, which follows ten minutes of load, run only in the first round.
 Rates leave out the first half of the records, in which Java compiles. MILLRACE names the executable.
@@ -14,16 +16,19 @@ Rates leave out the first half of the records, in which Java compiles. MILLRACE 
 
 import argparse
 import itertools
+import os
 import statistics
 import subprocess
 import tempfile
 import time
 from unittest import mock
 
+from bench_server import load_program
 from figures import BenchParser, Figures, positive
+from process import cpu_seconds
 
 from lib import ROOT, kafka
-from lib.harness import spawn
+from lib.harness import MILLRACE, spawn
 from lib.kafka import NO_DELAY, Program, leaders
 from lib.queues import QueueCase, disorders, keyed_lines
 
@@ -31,6 +36,16 @@ KEYS = 200
 LONE_BROKER = {
     f"share.coordinator.state.topic.{name}": 1 for name in ("replication.factor", "min.isr", "num.partitions")
 }
+SHARE_CONSUMER = """
+import sys
+from confluent_kafka import ShareConsumer
+with ShareConsumer({"bootstrap.servers": sys.argv[1], "group.id": sys.argv[2]}) as consumer:
+    consumer.subscribe(["jobs"])
+    left = int(sys.argv[3])
+    while left > 0:
+        left -= len(consumer.poll(1))
+    consumer.commit_sync()
+"""
 
 
 def total_of(workers: Program) -> int:
@@ -86,6 +101,37 @@ class Run(QueueCase):
         with mock.patch.object(kafka, "JAVA", self.java):
             self.brokers = self.real_broker(LONE_BROKER)
         self.figures.add("rate", "rate without order / that of Kafka's share groups", ours / self.drain("Kafka"))
+
+    def cost(self) -> None:
+        server, records = self.kafka_server(), 1_000_000
+        self.create_topic("jobs", 1)
+        self.produce(records, KEYS, size=100)
+        # Otherwise the first worker would pay for the tiering.
+        self.cli("storage", "flush")
+        costs = {}
+        for name, command in (
+            ("C++", [load_program("queue_drain"), self.controller]),
+            ("Kafka", [kafka.installed("schemas/bin/python"), "-c", SHARE_CONSUMER, self.brokers]),
+        ):
+            self.create_queue(name.strip("+"), "--order", "none")
+            before = cpu_seconds(server.process.pid) + sum(os.times()[2:4])
+            subprocess.run([*command, name.strip("+"), str(records)], check=True)
+            costs[name] = (cpu_seconds(server.process.pid) + sum(os.times()[2:4]) - before) * 1e6 / records
+            self.figures.add("cost", f"us of CPU for a record, {name}", costs[name])
+        self.figures.add("cost", "C++ worker / Kafka's share consumer", costs["C++"] / costs["Kafka"], at_most=1.2)
+
+    def idle(self) -> None:
+        server, seconds = self.kafka_server(), 30
+        self.create_topic("jobs", 1)
+        self.create_queue("g")
+        self.produce(1, 1)
+        words = ("work", "kafka/g", "--controller", self.controller, "--parallel", "64", "--", "echo", "{}")
+        workers = self.program("idle", [MILLRACE, *words])
+        workers.wait_for(workers.events, "its first record")
+        before = cpu_seconds(server.process.pid) + cpu_seconds(workers.process.pid)
+        time.sleep(seconds)
+        used = cpu_seconds(server.process.pid) + cpu_seconds(workers.process.pid) - before
+        self.figures.add("idle", "% of a core for 64 idle workers and their server", 100 * used / seconds, at_most=1)
 
     def join_time(self, system: str) -> float:
         kafka.kcat(self.brokers, "-P", "-t", "jobs", stdin=b"first\n")
@@ -180,7 +226,7 @@ class Run(QueueCase):
 
 
 def main() -> None:
-    parser = BenchParser(__doc__, ("order", "rate", "failover", "story", "join"))
+    parser = BenchParser(__doc__, ("order", "rate", "failover", "story", "join", "cost", "idle"))
     parser.add_argument("--millions", type=positive, default=5, help="of records for the rate; default: 5")
     parser.add_argument("--seconds", type=positive, default=600, help="before the failover; default: 600")
     arguments = parser.parse()

@@ -176,7 +176,13 @@ PARTS = [
     ),
     Isolated("kafka-server", "kafka_bench", ("--nodes", "1"), (*KAFKA_QUICK, "--nodes", "1")),
     Part("estate", "estate_bench", (), ("--topics", "40", "--seconds", "2"), needs=["java"]),
-    Part("queues", "queue_bench", (), ("--millions", "1", "--seconds", "5"), needs=(*JAVA, "kcat")),
+    Part(
+        "queues",
+        "queue_bench",
+        (),
+        ("--millions", "1", "--seconds", "5"),
+        needs=(*JAVA, "kcat", load_program("queue_drain")),
+    ),
     Isolated("java-client", "java_client_bench", (), ("--seconds", "0.2", "--warm-ups", "0", "--segments", "1")),
     Isolated("elastic", "flink_bench", ("follow",), ("follow",)),
     Isolated(

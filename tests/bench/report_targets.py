@@ -25,6 +25,8 @@ LOADS = {
     "kafka-defaults": "Kafka's clients with their defaults, three nodes",
     "estate": "2,000 topics and 5,000 groups on three nodes",
     "queues": "Kafka's Java client in a group",
+    "queues/cost": "workers that take records in batches",
+    "queues/idle": "`millrace work` without records",
     "flink": "Flink jobs",
     "cluster": "three nodes",
     "loops": "writes to three nodes with 8 loops",
