@@ -19,7 +19,7 @@ target_include_directories(millrace_proto SYSTEM PUBLIC ${PROJECT_BINARY_DIR}/ge
 target_include_directories(millrace_proto PUBLIC ${PROJECT_SOURCE_DIR})
 # Generated sources name their own headers from here.
 target_include_directories(millrace_proto PRIVATE ${PROJECT_BINARY_DIR}/generated/proto)
-target_link_libraries(millrace_proto PUBLIC millrace_model protobuf::libprotobuf Threads::Threads)
+target_link_libraries(millrace_proto PUBLIC millrace_base millrace_model protobuf::libprotobuf Threads::Threads)
 target_compile_options(millrace_proto PRIVATE ${MILLRACE_FLAGS_size})
 target_precompile_headers(millrace_proto PRIVATE ${PROJECT_SOURCE_DIR}/cmake/pch_proto.h)
 target_compile_options(millrace_proto PRIVATE -fpch-instantiate-templates "SHELL:-Xclang -fno-pch-timestamp")

@@ -387,32 +387,6 @@ int print_kafka_groups(const CommandLine& line, const std::string& scope, bool i
                : fail(line, {ErrorCode::kUnavailable, "groups may be missing: " + list->troubles(0)});
 }
 
-// The nodes notice a deleted scope only at intervals, so a scope that is created again at once would keep its groups.
-void delete_kafka_groups(const CommandLine& line, StreamManager& streams, const std::string& scope) {
-    const auto warn = [&](const std::string& what, const std::string& why) {
-        remark(line, what + " may remain: " + why + ". Before you create the scope again, check 'millrace group list " +
-                         scope + " --kafka'");
-    };
-    const auto list = list_kafka_groups(line, scope);
-    if (!list) return warn("Kafka groups", list.error().detail());
-    if (!list->troubles().empty()) warn("Kafka groups", list->troubles(0));
-    if (list->groups().empty()) return;
-    // If another user has created the scope again meanwhile, the list may hold new groups.
-    const auto scopes = streams.list_scopes();
-    if (!scopes || std::ranges::count(*scopes, scope) > 0)
-        return warn("Kafka groups", scopes ? "the scope exists again" : scopes.error().detail());
-    KafkaRequest request;
-    request.set_action(KafkaRequest::DELETE);
-    request.set_force(true);
-    request.set_scope(scope);
-    for (const records::KafkaGroup& group : list->groups()) {
-        request.set_group(group.id());
-        const auto deleted = call_kafka_groups(line, request);
-        if (!deleted && !deleted.error().is(ErrorCode::kNotFound))
-            warn("group " + kafka_name(group), deleted.error().detail());
-    }
-}
-
 int print_kafka_transactions(const CommandLine& line, const std::string& scope) {
     if (const auto legal = check_internal_name("scope", scope); !legal) return fail_usage(line, legal.error());
     KafkaRequest request;

@@ -45,8 +45,6 @@ void remark_on_hidden_kafka_group(const CommandLine& line, const std::string& gr
 Result<records::KafkaGroups> list_kafka_groups(const CommandLine& line, const std::string& scope);
 std::string kafka_groups_as_table(const records::KafkaGroups& list);
 int print_kafka_groups(const CommandLine& line, const std::string& scope, bool in_detail);
-// Call this after the deletion of `scope`. It tells the user of each group that remains.
-void delete_kafka_groups(const CommandLine& line, StreamManager& streams, const std::string& scope);
 
 int print_kafka_transactions(const CommandLine& line, const std::string& scope);
 int abort_kafka_transaction(const CommandLine& line, const std::string& scope, const std::string& id);

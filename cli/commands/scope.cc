@@ -9,7 +9,6 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/commands.h"
-#include "cli/commands/kafka_group.h"
 #include "common/base/error_reasons.h"
 #include "common/base/text.h"
 
@@ -65,7 +64,6 @@ int delete_scope(const CommandLine& line, const ScopeArguments& arguments) {
         deleted = (*client)->streams().delete_scope_recursive(arguments.scope);
     }
     if (!deleted) return fail(line, deleted.error());
-    delete_kafka_groups(line, (*client)->streams(), arguments.scope);
     const std::string text = line.json() ? nlohmann::ordered_json{{"scope", arguments.scope}, {"deleted", true}}.dump()
                                          : "scope " + arguments.scope + " deleted";
     return report_done(line, text);

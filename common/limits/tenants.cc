@@ -45,9 +45,10 @@ std::string_view scope_of(std::string_view segment) {
 bool holds_watermarks(std::string_view segment) { return after_scope(segment).starts_with("_MARK"); }
 
 // The Rust client keeps a reader group in segment 0 of a table. The controller's tables never use that number.
+bool is_group_table(std::string_view segment) { return segment.ends_with("_kvtable/0.#epoch.0"); }
+
 bool holds_state(std::string_view segment) {
-    return after_scope(segment).starts_with("_RG") || holds_watermarks(segment) ||
-           segment.ends_with("_kvtable/0.#epoch.0");
+    return after_scope(segment).starts_with("_RG") || holds_watermarks(segment) || is_group_table(segment);
 }
 
 void Tenants::set(LimitsFile file) {

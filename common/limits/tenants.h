@@ -22,6 +22,8 @@ namespace millrace::limits {
 std::string_view scope_of(std::string_view segment);
 // Whether the segment holds the state of a reader group, or watermarks. Readers cannot work without writing there.
 bool holds_state(std::string_view segment);
+// Whether it is the table of a reader group of Pravega's Rust or Python client.
+bool is_group_table(std::string_view segment);
 bool holds_watermarks(std::string_view segment);
 
 class Tenants {

@@ -42,6 +42,21 @@ Task<Result<void>> ScopeDeletion::remove(std::string scope, proto::Ticket ticket
     co_return marked;
 }
 
+// Only the removal of the scope's node proves that it is empty. The same transaction brings the node back with the
+// mark, so that the name stays taken until the stores have dropped the scope's groups.
+Task<Result<void>> ScopeDeletion::remove_if_empty(std::string scope, proto::Ticket ticket, Deadline deadline) {
+    const std::string path = store::scope_path(scope).node;
+    MR_CO_TRY(const metadata::Node node, co_await nodes_.get(path, metadata::Freshness::kLatest));
+    if (node.stat.version == store::kLiveScope) {
+        MR_CO_TRY(store::Operations then, co_await marking(scope, node.value));
+        then.insert(then.begin(), metadata::Create{path, node.value});
+        const Result<void> marked = co_await streams_.delete_scope(scope, ticket, std::move(then));
+        if (!marked && marked.error().fate() == Fate::kUnknown) jobs_.start(scope);
+        MR_CO_TRY_VOID(marked);
+    }
+    co_return co_await jobs_.finish(scope, deadline);
+}
+
 Task<Result<void>> ScopeDeletion::resume() {
     MR_CO_TRY(const auto scopes,
               co_await store::list_all(nodes_, std::string{store::kDeletingScopes}, store::kPlainBuckets));
@@ -49,16 +64,20 @@ Task<Result<void>> ScopeDeletion::resume() {
     co_return ok();
 }
 
-Task<Result<void>> ScopeDeletion::mark(std::string scope, proto::Ticket ticket) {
-    const std::string path = store::scope_path(scope).node;
+Task<Result<store::Operations>> ScopeDeletion::marking(std::string scope, std::string value) {
     const store::BucketedPath intent = store::deleting_scope_path(scope);
-    MR_CO_TRY(const metadata::Check same, co_await store::same_scope(nodes_, scope, ticket));
-    MR_CO_TRY(const metadata::Node node, co_await nodes_.get(path));
-    if (node.stat.version != store::kLiveScope) co_return ok();
     MR_CO_TRY_VOID(co_await store::make_buckets(nodes_, {std::string{store::kDeletingScopes}, intent.bucket},
                                                 Purpose::kMakesRoom));
-    std::vector<metadata::Operation> operations{same, metadata::Set{path, node.value, store::kLiveScope},
-                                                metadata::Create{intent.node, ""}};
+    co_return store::Operations{metadata::Set{store::scope_path(scope).node, std::move(value), store::kLiveScope},
+                                metadata::Create{intent.node, ""}};
+}
+
+Task<Result<void>> ScopeDeletion::mark(std::string scope, proto::Ticket ticket) {
+    MR_CO_TRY(const metadata::Check same, co_await store::same_scope(nodes_, scope, ticket));
+    MR_CO_TRY(const metadata::Node node, co_await nodes_.get(store::scope_path(scope).node));
+    if (node.stat.version != store::kLiveScope) co_return ok();
+    MR_CO_TRY(store::Operations operations, co_await marking(scope, node.value));
+    operations.insert(operations.begin(), same);
     MR_CO_TRY_VOID(co_await nodes_.multi(std::move(operations), Purpose::kMakesRoom));
     MR_LOG_INFO("scope is being deleted with its contents", {"scope", scope});
     co_return ok();
@@ -86,6 +105,7 @@ Task<Result<void>> ScopeDeletion::empty_and_remove(std::string scope) {
     MR_CO_TRY_VOID(co_await remove_each(scope, store::kTableBuckets, &ScopeDeletion::remove_table));
     if (remove_bookmarks_) MR_CO_TRY_VOID(co_await remove_bookmarks_(scope, [&] { return confirm_mark(scope); }));
     MR_CO_TRY_VOID(co_await schemas::remove_texts(nodes_, scope));
+    if (drop_groups_ && streams_.allows(feature::kTickets)) MR_CO_TRY_VOID(co_await drop_groups_(scope));
 
     const std::string path = store::scope_path(scope).node;
     MR_CO_TRY(const auto buckets, co_await nodes_.children(path, metadata::Freshness::kLatest));

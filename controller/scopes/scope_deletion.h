@@ -17,6 +17,12 @@ public:
 
     // Succeeds if the scope does not exist, or is newer than the ticket.
     Task<Result<void>> remove(std::string scope, proto::Ticket ticket, Deadline deadline);
+    // Errors: as for StreamStore::delete_scope().
+    Task<Result<void>> remove_if_empty(std::string scope, proto::Ticket ticket, Deadline deadline);
+
+    // See ControllerOptions::drop_groups.
+    using DropGroups = std::function<Task<Result<void>>(std::string scope)>;
+    void set_drop_groups(DropGroups drop) { drop_groups_ = std::move(drop); }
 
     // Its second argument fails if the scope is no longer marked.
     using RemoveBookmarks = std::function<Task<Result<void>>(std::string scope, std::function<Task<Result<void>>()>)>;
@@ -31,6 +37,8 @@ private:
     using RemoveOne = Task<Result<void>> (ScopeDeletion::*)(StreamName);
 
     Task<Result<void>> mark(std::string scope, proto::Ticket ticket);
+    // Returns the operations that mark a scope whose node has this value.
+    Task<Result<store::Operations>> marking(std::string scope, std::string value);
     Task<Result<bool>> is_marked(std::string scope);
     Task<Result<void>> confirm_mark(std::string scope);
     Task<Result<void>> empty_and_remove(std::string scope);
@@ -47,6 +55,7 @@ private:
     TableStore& tables_;
     Lifecycle& lifecycle_;
     RemoveBookmarks remove_bookmarks_;
+    DropGroups drop_groups_;
     workflow::Jobs jobs_;
 };
 

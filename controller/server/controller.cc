@@ -91,6 +91,11 @@ public:
                                                               std::ref(*stores_.segments), std::ref(runtime_.clock)));
         tables_.scope_deletion().set_remove_bookmarks(std::bind_front(&bookmarks::Bookmarks::remove_all, &bookmarks_));
         retention_.ask_through(facts_);
+        if (options_.drop_groups) {
+            tables_.scope_deletion().set_drop_groups(options_.drop_groups);
+            service_.set_remove_scope(
+                std::bind_front(&tables::ScopeDeletion::remove_if_empty, &tables_.scope_deletion()));
+        }
         Result<void> opened = co_await store_.open();
         if (opened) opened = co_await hold_.read();
         if (opened && !options_.cluster) opened = co_await resume();

@@ -60,6 +60,8 @@ struct ControllerOptions {
     std::function<std::string()> node_token{};
     // Answers limits::kShareUsageMethod. Empty if the server has no limits.
     std::function<Result<std::string>(const std::string&)> share_usage{};
+    // Removes the groups of a scope that is marked for deletion from the stores. Empty if this process runs no groups.
+    std::function<Task<Result<void>>(std::string scope)> drop_groups{};
     // Returns the serialized answer to the action SUBSCRIBERS of kafkaGroups. Empty if this process runs no queues.
     std::function<Task<Result<std::string>>(std::string request)> find_subscribers{};
 };

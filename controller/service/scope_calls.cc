@@ -7,6 +7,7 @@
 
 #include "common/telemetry/log.h"
 #include "proto/controller/create_id.h"
+#include "proto/controller/kafka_groups.h"
 
 namespace millrace::controller::service {
 
@@ -54,9 +55,11 @@ Task<Result<pb::DeleteScopeStatus>> Service::delete_scope(pb::ScopeInfo request)
         reply.set_status(pb::DeleteScopeStatus::SCOPE_NOT_FOUND);
         co_return reply;
     }
-    const Result<void> deleted = co_await store_.delete_scope(request.scope(), proto::ticket_of(request));
+    const proto::Ticket ticket = proto::ticket_of(request);
+    const Result<void> deleted = co_await (remove_scope_ ? remove_scope_(request.scope(), ticket, workflow_deadline())
+                                                         : store_.delete_scope(request.scope(), ticket));
     if (deleted) {
-        MR_LOG_INFO("scope deleted", {"scope", request.scope()});
+        if (!remove_scope_) MR_LOG_INFO("scope deleted", {"scope", request.scope()});
         reply.set_status(pb::DeleteScopeStatus::SUCCESS);
     } else if (deleted.error().is(ErrorCode::kNotFound)) {
         reply.set_status(pb::DeleteScopeStatus::SCOPE_NOT_FOUND);
@@ -71,9 +74,11 @@ Task<Result<pb::DeleteScopeStatus>> Service::delete_scope(pb::ScopeInfo request)
 Task<Result<pb::ExistsResponse>> Service::check_scope_exists(pb::ScopeInfo request) {
     pb::ExistsResponse reply;
     if (!check_internal_name("scope", request.scope())) co_return reply;
-    const Result<records::ScopeRecord> scope = co_await store_.scope(request.scope());
+    bool is_marked = false;
+    const Result<records::ScopeRecord> scope = co_await store_.scope(request.scope(), &is_marked);
     if (!scope && !scope.error().is(ErrorCode::kNotFound)) co_return scope.error();
     reply.set_exists(scope.ok());
+    if (is_marked) reply.GetReflection()->MutableUnknownFields(&reply)->AddFixed64(proto::kScopeDeletingField, 1);
     co_return reply;
 }
 

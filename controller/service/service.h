@@ -42,6 +42,10 @@ public:
             Topology& topology)
         : runtime_{runtime}, store_{store}, segments_{segments}, engine_{engine}, topology_{topology} {}
 
+    // Replaces StreamStore::delete_scope(), for a server whose scopes have more than metadata.
+    using RemoveScope = std::function<Task<Result<void>>(std::string scope, proto::Ticket ticket, Deadline deadline)>;
+    void set_remove_scope(RemoveScope remove) { remove_scope_ = std::move(remove); }
+
     Task<Result<pb::ServerResponse>> get_controller_server_list(pb::ServerRequest request);
     Task<Result<pb::DelegationToken>> get_delegation_token(pb::StreamInfo request);
 
@@ -143,6 +147,7 @@ private:
     segments::Segments& segments_;
     workflow::Engine& engine_;
     Topology& topology_;
+    RemoveScope remove_scope_;
     store::SuccessorIndex successors_{store_};
 };
 

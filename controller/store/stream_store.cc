@@ -160,17 +160,18 @@ Task<Result<void>> StreamStore::create_scope(std::string scope, records::ScopeRe
     }
 }
 
-Task<Result<records::ScopeRecord>> StreamStore::scope(std::string scope) {
+Task<Result<records::ScopeRecord>> StreamStore::scope(std::string scope, bool* is_marked) {
     const BucketedPath path = scope_path(scope);
     Result<metadata::Node> node = co_await metadata_.get(path.node, Freshness::kLatest);
     if (!node) {
         if (node.error().is(ErrorCode::kNotFound)) co_return Error{ErrorCode::kNotFound, "no scope '" + scope + "'"};
         co_return std::move(node).error();
     }
+    if (is_marked != nullptr) *is_marked = node->stat.version != kLiveScope;
     co_return parsed<records::ScopeRecord>(path.node, node->value);
 }
 
-Task<Result<void>> StreamStore::delete_scope(std::string scope, std::uint64_t ticket) {
+Task<Result<void>> StreamStore::delete_scope(std::string scope, std::uint64_t ticket, Operations then) {
     const BucketedPath path = scope_path(scope);
     for (;;) {
         MR_CO_TRY(const Check same, co_await same_scope(metadata_, scope, ticket));
@@ -186,6 +187,7 @@ Task<Result<void>> StreamStore::delete_scope(std::string scope, std::uint64_t ti
         std::vector<Operation> operations{same, removal};
         for (const std::string& bucket : *buckets) operations.emplace_back(Remove{path.node + "/" + bucket});
         operations.emplace_back(Remove{path.node, kLiveScope});
+        operations.insert(operations.end(), then.begin(), then.end());
         Result<void> removed = co_await change(std::move(operations), Purpose::kMakesRoom);
         if (!removed && removed.error().is(ErrorCode::kVersionMismatch)) {
             MR_CO_TRY(const auto now, co_await metadata_.stat(path.node, Freshness::kLatest));

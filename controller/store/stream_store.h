@@ -102,10 +102,12 @@ public:
 
     // Errors: kAlreadyExists; those of creation_checks().
     Task<Result<void>> create_scope(std::string scope, records::ScopeRecord record, std::uint64_t ticket = 0);
-    // Errors: kNotFound.
-    Task<Result<records::ScopeRecord>> scope(std::string scope);
+    // `is_marked` learns whether the scope is being deleted. Errors: kNotFound.
+    Task<Result<records::ScopeRecord>> scope(std::string scope, bool* is_marked = nullptr);
+    // The operations `then` follow in the same transaction.
     // Errors: kNotFound, kFailedPrecondition (the scope is not empty).
-    Task<Result<void>> delete_scope(std::string scope, std::uint64_t ticket = 0);
+    Task<Result<void>> delete_scope(std::string scope, std::uint64_t ticket = 0,
+                                    std::vector<metadata::Operation> then = {});
     // Pass an empty `token` first, then the token of the previous page. Pages after the last name are empty.
     Task<Result<Page>> list_scopes(std::string token);
     // Errors: kNotFound if the scope does not exist.

@@ -10,4 +10,7 @@ namespace millrace::proto {
 
 inline constexpr std::string_view kKafkaGroupsMethod = "/millrace.Cluster/kafkaGroups";
 
+// In the reply to checkScopeExists, this added fixed64 is 1 while the scope is being deleted.
+inline constexpr int kScopeDeletingField = 1031;
+
 }  // namespace millrace::proto

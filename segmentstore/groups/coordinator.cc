@@ -190,6 +190,12 @@ container::Dependency Coordinator::visit(const std::string& scope,
     return container_->fact(last_lsn_);
 }
 
+std::uint64_t Coordinator::issue_change_ticket(GroupKey key, bool whole_scope) {
+    const std::uint64_t ticket = runtime_.random.next() | 1;
+    change_tickets_.issue(ticket, std::move(key), whole_scope);
+    return ticket;
+}
+
 Ticket Coordinator::expect(Listener listener) {
     listeners_.emplace(++last_ticket_, std::move(listener));
     return last_ticket_;
@@ -198,6 +204,7 @@ Ticket Coordinator::expect(Listener listener) {
 container::Lsn Coordinator::append(const GroupKey& key, Change change) {
     change.key = key;
     change.time = last_append_ = now();
+    change_tickets_.note(change);
     return last_lsn_ = log_.append(change);
 }
 

@@ -26,6 +26,7 @@
 #include "common/runtime/runtime.h"
 #include "common/telemetry/rate_limit.h"
 #include "segmentstore/groups/budget.h"
+#include "segmentstore/groups/change_tickets.h"
 #include "segmentstore/groups/group.h"
 #include "segmentstore/groups/group_log.h"
 #include "segmentstore/groups/queue.h"
@@ -122,6 +123,10 @@ public:
     std::vector<GroupKey> queue_keys(const std::string& scope, const std::string& group) const;
     std::uint32_t recoveries() const { return context(0, 0).recoveries; }
 
+    // For an operator's change of a group, or of all groups in the key's scope. It is never 0.
+    std::uint64_t issue_change_ticket(GroupKey key, bool whole_scope = false);
+    ChangeTickets& change_tickets() { return change_tickets_; }
+
     // The listener is called once, perhaps inside run(), unless forget() comes first. forget() is always allowed.
     Ticket expect(Listener listener);
     void forget(Ticket ticket) { listeners_.erase(ticket); }
@@ -188,6 +193,7 @@ private:
     std::set<std::pair<Time, GroupKey>> due_;
     std::map<Ticket, Listener> listeners_;
     Ticket last_ticket_ = 0;
+    ChangeTickets change_tickets_;
     std::optional<Clock::TimerId> timer_;
     Time timer_at_ = Time::max();
     RateLimit expulsion_lines_{std::chrono::seconds{10}, 1000};  // a client can be fenced at will

@@ -112,10 +112,14 @@ void Group::claim(const std::string& user) {
 Code Group::remove() {
     if (!exists()) return Code::kGroupIdNotFound;
     if (head().phase != Phase::kEmpty || has_open_transaction()) return Code::kNonEmptyGroup;
+    drop();
+    return Code::kNone;
+}
+
+void Group::drop() {
     const bool was_stored = is_stored_;
     *this = {};
     is_removed_ = was_stored;
-    return Code::kNone;
 }
 
 void Group::forget_topic(std::uint64_t topic_id) {

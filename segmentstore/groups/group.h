@@ -108,6 +108,8 @@ public:
     Code commit(const Claim& claim, std::span<OffsetEdit> edits, const Context& context);
     Code remove_offsets(std::span<OffsetEdit> edits);
     Code remove();
+    // Like remove(), even with members. They learn of it at their next request.
+    void drop();
     // Drops the offsets or the starts of a topic, and the group too if it has nothing else.
     void forget_topic(std::uint64_t topic_id);
     UnusedOffsets unused_offsets(const Rules& rules, Time now) const;

@@ -111,6 +111,8 @@ rpc::Handler Broker::group_calls() {
     return [this](rpc::Request request) { return parts_->admin.handle(std::move(request)); };
 }
 
+Task<Result<void>> Broker::drop_scope(std::string scope) { return parts_->admin.drop_scope(std::move(scope)); }
+
 rpc::Handler Broker::queue_calls() {
     return [this](rpc::Request request) { return parts_->queue_calls.handle(std::move(request)); };
 }

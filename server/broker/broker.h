@@ -32,6 +32,8 @@ public:
     rpc::Handler queue_calls();
     // Serves ControllerOptions::find_subscribers.
     Task<Result<std::string>> find_subscribers(std::string request);
+    // Serves controller::ControllerOptions::drop_groups.
+    Task<Result<void>> drop_scope(std::string scope);
     // Names groups whose stored state is lost or damaged, as of some seconds ago, or says that their memory runs out.
     // Empty if all is well.
     std::string trouble() const;

@@ -26,8 +26,7 @@ Task<Result<records::KafkaGroups>> ask_kafka_groups_once(client::ControllerClien
     client::CallTimeouts timeouts = changes ? controller.for_workflow() : controller.normally();
     // The controller waits up to eight seconds for another node.
     if (!changes) timeouts.reply = std::chrono::seconds{10};
-    const auto answer = co_await controller.controllers().call(std::string{proto::kKafkaGroupsMethod},
-                                                               request.SerializeAsString(), timeouts);
+    const auto answer = co_await send_to_kafka_groups(controller, request, timeouts);
     if (!answer && answer.error().is(ErrorCode::kUnsupported)) {
         if (lists) co_return reply;
         co_return Error{
@@ -43,6 +42,30 @@ Task<Result<records::KafkaGroups>> ask_kafka_groups_once(client::ControllerClien
 }
 
 }  // namespace
+
+std::optional<records::KafkaGroupsRequest::Action> ticket_action(const records::KafkaGroupsRequest& request) {
+    using Request = records::KafkaGroupsRequest;
+    const Request::Action action = request.action();
+    if (action == Request::ABORT_TRANSACTION) return Request::TRANSACTION_TICKET;
+    if (action == Request::RESET || action == Request::DELETE || action == Request::COPY ||
+        action == Request::CREATE_SHARE || (action == Request::CONFIGURE && !request.only_checks()))
+        return Request::TICKET;
+    return std::nullopt;
+}
+
+Task<Result<client::Controllers::Answer>> send_to_kafka_groups(client::ControllerClient& controller,
+                                                               const records::KafkaGroupsRequest& request,
+                                                               client::CallTimeouts timeouts) {
+    const std::string method{proto::kKafkaGroupsMethod};
+    const auto action = ticket_action(request);
+    if (!action) return controller.controllers().call(method, request.SerializeAsString(), timeouts);
+    records::KafkaGroupsRequest for_ticket;
+    for_ticket.set_action(*action);
+    for_ticket.set_scope(request.scope());
+    for_ticket.set_group(request.group());
+    return controller.controllers().call_once({method, request.SerializeAsString()},
+                                              {method, for_ticket.SerializeAsString()}, timeouts);
+}
 
 Task<Result<records::KafkaGroups>> ask_kafka_groups(client::ControllerClient& controller,
                                                     records::KafkaGroupsRequest request) {

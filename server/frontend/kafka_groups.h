@@ -15,6 +15,12 @@ namespace millrace::server {
 // Thread rule: the client's executor.
 Task<Result<records::KafkaGroups>> ask_kafka_groups(client::ControllerClient& controller,
                                                     records::KafkaGroupsRequest request);
+// Makes one call, and leaves the reply to the caller. A change takes effect at most once.
+Task<Result<client::Controllers::Answer>> send_to_kafka_groups(client::ControllerClient& controller,
+                                                               const records::KafkaGroupsRequest& request,
+                                                               client::CallTimeouts timeouts);
+// Returns the action that issues the request's ticket, or nothing if the request changes nothing.
+std::optional<records::KafkaGroupsRequest::Action> ticket_action(const records::KafkaGroupsRequest& request);
 
 // Pure. A group of a list has no members and partitions, so `in_detail` is false for it.
 nlohmann::ordered_json kafka_group_as_json(const records::KafkaGroup& group, bool in_detail);

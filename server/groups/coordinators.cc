@@ -5,6 +5,8 @@
 #include <utility>
 
 #include "proto/controller/controller.pb.h"
+#include "proto/controller/create_id.h"
+#include "proto/controller/kafka_groups.h"
 #include "proto/controller/methods.h"
 
 namespace millrace::kafka::group_service {
@@ -176,15 +178,22 @@ Task<Failure> run_on_id(Subrequest& subrequest, groups::GroupKey key, RequestKin
     }
 }
 
-Task<bool> is_missing_scope(Shared& shared, std::string scope) {
+Task<Result<ScopeState>> state_of_scope(Shared& shared, std::string scope) {
     namespace pravega = io::pravega::controller::stream::api::grpc::v1;
-    if (scope == shared.options.scope) co_return false;
     pravega::ScopeInfo request;
     request.set_scope(scope);
     const std::string method = proto::controller_method("checkScopeExists");
     const auto reply = co_await shared.control.call<pravega::ExistsResponse>(
         method, request.SerializeAsString(), Deadline::after(shared.main.clock, std::chrono::seconds{2}));
-    co_return reply && !reply->exists();
+    if (!reply) co_return reply.error();
+    if (!reply->exists()) co_return ScopeState::kMissing;
+    co_return proto::added_number(*reply, proto::kScopeDeletingField) != 0 ? ScopeState::kDeleting : ScopeState::kLive;
+}
+
+Task<bool> is_missing_scope(Shared& shared, std::string scope) {
+    if (scope == shared.options.scope) co_return false;
+    const Result<ScopeState> state = co_await state_of_scope(shared, std::move(scope));
+    co_return state && *state != ScopeState::kLive;
 }
 
 Failure group_failure(Code code, const std::string& id, const std::string& why) {

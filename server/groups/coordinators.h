@@ -64,6 +64,8 @@ Task<Failure> run_on_id(Subrequest& subrequest, groups::GroupKey key, RequestKin
 // True only after a definite answer. The default scope is created on demand, so it is never missing.
 // Thread rule: any loop.
 Task<bool> is_missing_scope(Shared& shared, std::string scope);
+enum class ScopeState : std::uint8_t { kMissing, kLive, kDeleting };
+Task<Result<ScopeState>> state_of_scope(Shared& shared, std::string scope);
 // Adds the cause and the remedy to a group's code, for the server's log.
 Failure group_failure(Code code, const std::string& id, const std::string& why = {});
 

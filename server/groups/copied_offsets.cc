@@ -5,6 +5,7 @@
 
 #include "common/base/text.h"
 #include "proto/controller/copy_calls.h"
+#include "proto/controller/ticket.h"
 #include "proto/records/copy_calls.pb.h"
 #include "server/groups/group_admin.h"
 
@@ -42,6 +43,7 @@ GroupAdmin::Answer GroupAdmin::copy_offsets(Request request) {
 
 Task<Result<records::KafkaGroups>> LocalGroups::store_copied(records::KafkaGroupsRequest request) {
     std::vector<std::string> kept;  // the topics in which the group runs here
+    Once once{proto::ticket_of(request), true};
     const auto step = [&](groups::Group& group, const groups::Context& context) {
         kept.clear();
         std::vector<groups::OffsetEdit> edits;
@@ -57,12 +59,12 @@ Task<Result<records::KafkaGroups>> LocalGroups::store_copied(records::KafkaGroup
                                      {one.offset(), groups::kCopiedEpoch, one.metadata()}});
             }
         }
-        if (edits.empty()) return Code::kNone;
+        if (edits.empty() || once.is_repeat) return Code::kNone;
         if (const Code code = group.commit({}, edits, context); code != Code::kNone) return code;
         const auto refused = std::ranges::find_if(edits, [](const auto& edit) { return edit.code != Code::kNone; });
         return refused != edits.end() ? refused->code : Code::kNone;
     };
-    MR_CO_TRY_VOID(co_await run({request.scope(), request.group()}, RequestKind::kAdds, step));
+    MR_CO_TRY_VOID(co_await run({request.scope(), request.group()}, RequestKind::kAdds, step, &once));
     records::KafkaGroups reply;
     if (!kept.empty()) {
         reply.add_troubles("the group " + escaped_group_id(request.group()) +

@@ -9,6 +9,7 @@
 
 #include "common/runtime/at_once.h"
 #include "common/telemetry/audit.h"
+#include "proto/controller/identities.h"
 #include "proto/controller/kafka_groups.h"
 #include "server/frontend/kafka_pages.h"
 
@@ -111,14 +112,17 @@ Task<Result<std::string>> GroupAdmin::handle(rpc::Request call) {
         co_return Error{ErrorCode::kInvalidArgument, "a Kafka group's id has at most 1,024 bytes"};
     caller.scope = request.scope();
     const bool gathers = request.action() == Request::SUBSCRIBERS && !request.forwarded();
-    const bool is_internal = gathers || request.forwarded() || asks_partitions || request.action() == Request::TERMS ||
+    const bool is_internal = gathers || request.forwarded() || request.action() == Request::DROP_SCOPE ||
+                             asks_partitions || request.action() == Request::TERMS ||
                              request.action() == Request::FIND_TIME || request.action() == Request::FIND_UNENDED;
     if (is_internal && caller.identity && !caller.identity->node)
         co_return refuse_group_call(caller, "", "only a node may forward a call");
-    const auto serve = request.action() == Request::LIST_TRANSACTIONS   ? &GroupAdmin::list_transactions
-                       : request.action() == Request::ABORT_TRANSACTION ? &GroupAdmin::abort_transaction
-                       : lists                                          ? &GroupAdmin::list
-                                                                        : &GroupAdmin::serve_group;
+    const auto serve = request.action() == Request::LIST_TRANSACTIONS    ? &GroupAdmin::list_transactions
+                       : request.action() == Request::ABORT_TRANSACTION  ? &GroupAdmin::abort_transaction
+                       : request.action() == Request::TRANSACTION_TICKET ? &GroupAdmin::abort_transaction
+                       : request.action() == Request::TICKET             ? &GroupAdmin::issue_ticket
+                       : lists                                           ? &GroupAdmin::list
+                                                                         : &GroupAdmin::serve_group;
     auto answer = co_await (gathers       ? find_subscribers(request)
                             : is_internal ? local_.answer(request)
                                           : (this->*serve)(caller, request));
@@ -146,7 +150,7 @@ GroupAdmin::Answer GroupAdmin::ask_node(std::int32_t node, Request request, std:
     if (bytes) co_return Error{ErrorCode::kInternal, "another node's reply is malformed", Fate::kUnknown};
     const Error& error = bytes.error();
     if (error.is(ErrorCode::kNotFound) || error.is(ErrorCode::kAlreadyExists) ||
-        error.is(ErrorCode::kFailedPrecondition))
+        error.is(ErrorCode::kFailedPrecondition) || proto::fate_of_ticket(error))
         co_return error;
     // The other errors are not the user's fault.
     co_return Error{error.is(ErrorCode::kWrongHost) ? error.code() : ErrorCode::kUnavailable,
@@ -235,7 +239,18 @@ GroupAdmin::Answer GroupAdmin::abort_transaction(const Caller& caller, Request r
         audit::refused(entry, why);
         co_return Error{ErrorCode::kPermissionDenied, why};
     }
+    if (request.action() == Request::TRANSACTION_TICKET) co_return co_await issue_ticket(caller, std::move(request));
     co_return co_await audit::change(entry, ask_owner(std::move(request)));
+}
+
+GroupAdmin::Answer GroupAdmin::issue_ticket(const Caller& caller, Request request) {
+    if (request.action() == Request::TICKET) {
+        const std::string resource = group_resource(request.scope(), request.group());
+        MR_CO_TRY_VOID(need_for_group_call(caller, shared_.options.to_use_groups, resource));
+    }
+    if (shared_.loops.empty() || !allows(shared_.loops.front()->shard.commons().options.level(), feature::kTickets))
+        co_return records::KafkaGroups{};
+    co_return co_await ask_owner(std::move(request));
 }
 
 Task<Result<void>> GroupAdmin::locate(Request& request) {

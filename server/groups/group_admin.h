@@ -40,6 +40,8 @@ public:
     // Call this before a reset or a deletion. It stops the queues of these topics from locking records, until
     // refresh_queues(). Errors: kFailedPrecondition (a lock holds), kUnavailable. The queues then go on.
     Task<Result<void>> suspend_queues(std::string scope, std::string group, std::set<std::string> topics);
+    // Removes the groups of a scope that is marked for deletion, on all nodes. kUnavailable: some may remain; retry.
+    Task<Result<void>> drop_scope(std::string scope);
 
 private:
     // Fails with kWrongHost once the node has lost `container`, or all of its containers.
@@ -48,6 +50,7 @@ private:
     Task<records::KafkaGroups> ask_partitions(Request request, const std::set<std::string>& topics);
     Answer retry_dead_records(Request request, std::set<std::string> topics);
     Answer list(const Caller& caller, Request request);
+    Answer issue_ticket(const Caller& caller, Request request);
     Answer copy_offsets(Request request);
     Answer list_transactions(const Caller& caller, Request request);
     Answer abort_transaction(const Caller& caller, Request request);

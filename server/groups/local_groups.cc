@@ -9,6 +9,7 @@
 #include "common/kafka/messages/codec.h"
 #include "common/runtime/at_once.h"
 #include "common/runtime/crossing.h"
+#include "proto/controller/ticket.h"
 #include "proto/controller/topic_calls.h"
 #include "server/groups/topic_ends.h"
 
@@ -209,18 +210,34 @@ Task<Failure> LocalGroups::on_loop(Loop& loop, std::function<Task<Failure>(Subre
 }
 
 Task<Result<void>> LocalGroups::run(groups::GroupKey key, RequestKind kind,
-                                    std::function<Code(groups::Group&, const groups::Context&)> step) {
+                                    std::function<Code(groups::Group&, const groups::Context&)> step, Once* once) {
+    using State = groups::ChangeTickets::State;
     const Loop& any = *shared_.loops.front();
     const ContainerId place = groups::container_of_group(key, any.shard.containers().size());
     Code code = Code::kNone;
+    std::optional<Error> outdated;
     const auto ask = [&](groups::Coordinator& one) {
-        return one.run(key, true,
-                       [&](groups::Group& group, const groups::Context& context) { code = step(group, context); });
+        return one.run(key, true, [&](groups::Group& group, const groups::Context& context) {
+            const bool has_ticket = once != nullptr && once->ticket != 0;
+            const State state = has_ticket ? one.change_tickets().state_of(once->ticket, key) : State::kValid;
+            // Otherwise the commits of a running group would outdate every ticket, and hide the step's own refusal.
+            const bool is_valid =
+                state == State::kValid || (state == State::kCommitted && (once->allows_members || group.size() > 0));
+            if (!is_valid && state != State::kUsed) {
+                outdated = proto::outdated_ticket(state == State::kUnknown ? Fate::kUnknown : Fate::kNotApplied);
+                return;
+            }
+            if (has_ticket) once->is_repeat = !is_valid;
+            code = step(group, context);
+            if (has_ticket && is_valid && once->ticket != 0 && code == Code::kNone)
+                one.change_tickets().use(once->ticket, key);
+        });
     };
     if (const Failure failure = co_await on_loop(any.home_of(place), [&](Subrequest& subrequest) {
             return ask_coordinator(subrequest, place, kind, 0, ask);
         }))
         co_return unavailable_groups(failure);
+    if (outdated) co_return *outdated;
     const std::string name = "Kafka group '" + key.scope + "/" + escaped_group_id(key.id) + "'";
     if (code == Code::kNone) co_return ok();
     if (code == Code::kGroupIdNotFound) co_return Error{ErrorCode::kNotFound, name + " does not exist"};
@@ -230,6 +247,21 @@ Task<Result<void>> LocalGroups::run(groups::GroupKey key, RequestKind kind,
             name + " has members or an open transaction; stop its consumers, and wait until their sessions have ended"};
     }
     co_return Error{ErrorCode::kFailedPrecondition, group_failure(code, key.id).message};
+}
+
+Task<Result<records::KafkaGroups>> LocalGroups::issue_ticket(groups::GroupKey key) {
+    const Loop& any = *shared_.loops.front();
+    const ContainerId place = groups::container_of_group(key, any.shard.containers().size());
+    records::KafkaGroups reply;
+    const auto ask = [&](groups::Coordinator& one) {
+        proto::set_ticket(reply, one.issue_change_ticket(key));
+        return one.run(key, false, [](groups::Group&, const groups::Context&) {});
+    };
+    if (const Failure failure = co_await on_loop(any.home_of(place), [&](Subrequest& subrequest) {
+            return ask_coordinator(subrequest, place, RequestKind::kOther, 0, ask);
+        }))
+        co_return unavailable_groups(failure);
+    co_return reply;
 }
 
 Task<Result<records::Topic>> LocalGroups::describe_topic(std::string scope, std::string name, Deadline deadline) {
@@ -385,7 +417,11 @@ Task<Result<records::KafkaGroups>> LocalGroups::answer(GroupsRequest request) {
     if (request.action() == GroupsRequest::FIND_UNENDED) co_return co_await find_unended();
     if (request.action() == GroupsRequest::SUBSCRIBERS) co_return co_await find_subscribers(std::move(request));
     if (request.action() == GroupsRequest::ABORT_TRANSACTION)
-        co_return co_await abort_transaction({request.scope(), request.group(), true});
+        co_return co_await abort_transaction({request.scope(), request.group(), true}, proto::ticket_of(request));
+    if (request.action() == GroupsRequest::TRANSACTION_TICKET)
+        co_return co_await issue_transaction_ticket({request.scope(), request.group(), true});
+    if (request.action() == GroupsRequest::TICKET) co_return co_await issue_ticket({request.scope(), request.group()});
+    if (request.action() == GroupsRequest::DROP_SCOPE) co_return co_await drop_scope(request.scope());
     if (request.action() == GroupsRequest::QUEUES || request.action() == GroupsRequest::REFRESH_QUEUES ||
         request.action() == GroupsRequest::RETRY_QUEUES)
         co_return co_await queues_->describe(std::move(request));
@@ -397,9 +433,12 @@ Task<Result<records::KafkaGroups>> LocalGroups::answer(GroupsRequest request) {
     if (request.action() == GroupsRequest::LIST) co_return co_await list(request.scope(), kLagLimit, orphans);
     if (request.action() == GroupsRequest::COPY) co_return co_await store_copied(std::move(request));
     const groups::GroupKey key{request.scope(), request.group()};
+    Once once{proto::ticket_of(request), request.action() == GroupsRequest::CONFIGURE};
     if (request.action() == GroupsRequest::DELETE) {
-        MR_CO_TRY_VOID(co_await run(key, RequestKind::kFrees,
-                                    [](groups::Group& group, const groups::Context&) { return group.remove(); }));
+        const auto remove = [&once](groups::Group& group, const groups::Context&) {
+            return once.is_repeat ? Code::kNone : group.remove();
+        };
+        MR_CO_TRY_VOID(co_await run(key, RequestKind::kFrees, remove, &once));
         co_return reply;
     }
     if (request.action() == GroupsRequest::TERMS) {
@@ -418,18 +457,21 @@ Task<Result<records::KafkaGroups>> LocalGroups::answer(GroupsRequest request) {
     bool is_taken = false;
     groups::Refusal refusal;
     const auto step = [&](groups::Group& group, const groups::Context& context) {
-        is_taken = creates_share_group(request) && !group.is_unused();
-        if (changes && !is_taken) {
+        is_taken = creates_share_group(request) && !group.is_unused() && !once.is_repeat;
+        if (changes && !is_taken && !once.is_repeat) {
             groups::Group trial = group;
             if (!trial.exists()) trial.claim(request.owner());
             refusal = change_group(trial, request, context);
+            if (refusal) once.ticket = 0;
             if (refusal) return *refusal.why == 0 ? refusal.code : Code::kNone;
             if (!only_configures || !request.only_checks()) group = std::move(trial);
         }
+        if (is_taken) once.ticket = 0;
         if (!only_configures) *reply.add_groups() = to_record(key, group);
         return group.exists() || changes ? Code::kNone : Code::kGroupIdNotFound;
     };
-    MR_CO_TRY_VOID(co_await run(key, changes ? RequestKind::kAdds : RequestKind::kOther, step));
+    MR_CO_TRY_VOID(
+        co_await run(key, changes ? RequestKind::kAdds : RequestKind::kOther, step, changes ? &once : nullptr));
     if (is_taken)
         co_return Error{ErrorCode::kAlreadyExists,
                         "Kafka group '" + key.scope + "/" + escaped_group_id(key.id) + "' exists already"};

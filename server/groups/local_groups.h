@@ -4,7 +4,8 @@
 //   - It shows and changes them for GroupAdmin, on this node or another.
 //   - It runs subrequests on the loops of their containers, also for the queues.
 //   - At intervals it loads the groups of new containers, publishes their lag, and drops the offsets of deleted topics.
-// local_transactions.cc has the part for transactions, and offset_expiry.cc lets unused offsets expire.
+// local_transactions.cc has the part for transactions, offset_expiry.cc lets unused offsets expire, and
+// dropped_scopes.cc removes the groups of a scope.
 // Thread rule: the main loop. Lifetime: close() must have completed before destruction.
 #pragma once
 
@@ -55,9 +56,18 @@ private:
     // The scope, the group and the id of a deleted topic, or 0 if the scope is deleted.
     using Orphan = std::tuple<std::string, std::string, std::uint64_t>;
 
+    // Lets run() carry an operator's change out at most once.
+    struct Once {
+        std::uint64_t ticket = 0;     // a step that refuses the change clears it
+        bool allows_members = false;  // the change is also meant for a running group
+        bool is_repeat = false;       // tells the step that the change has taken effect already
+    };
+
     // `step` returns the group's answer.
     Task<Result<void>> run(groups::GroupKey key, RequestKind kind,
-                           std::function<Code(groups::Group&, const groups::Context&)> step);
+                           std::function<Code(groups::Group&, const groups::Context&)> step, Once* once = nullptr);
+    Task<Result<records::KafkaGroups>> issue_ticket(groups::GroupKey key);
+    Task<Result<records::KafkaGroups>> drop_scope(std::string scope);
     Task<records::KafkaGroups> list(std::string scope, std::chrono::seconds limit, std::set<Orphan>& orphans);
     Task<Result<records::KafkaGroups>> store_copied(records::KafkaGroupsRequest request);
     // Leaves out deleted topics.
@@ -77,7 +87,8 @@ private:
     Task<void> expire_offsets_for_room();
 
     Task<records::KafkaGroups> list_transactions(std::string scope);
-    Task<Result<records::KafkaGroups>> abort_transaction(groups::GroupKey key);
+    Task<Result<records::KafkaGroups>> abort_transaction(groups::GroupKey key, std::uint64_t ticket);
+    Task<Result<records::KafkaGroups>> issue_transaction_ticket(groups::GroupKey key);
     Task<records::KafkaGroups> find_unended();
     Task<void> count_transactions();
     static void publish_transactions(std::size_t open, groups::Time oldest);

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "proto/controller/ticket.h"
 #include "server/groups/local_groups.h"
 
 namespace millrace::kafka::group_service {
@@ -33,6 +34,12 @@ records::KafkaTransaction to_transaction_record(const groups::GroupKey& key, con
             record.add_partitions(part.topic + "-" + std::to_string(part.index));
     }
     return record;
+}
+
+// Names the id's newest transaction. Producer ids are close to each other, so an odd factor spreads them.
+proto::Ticket transaction_ticket(const groups::IdHead& head) {
+    const std::uint64_t spread = static_cast<std::uint64_t>(head.producer.id) * 0x9E37'79B9'7F4A'7C15;
+    return (spread + static_cast<std::uint64_t>(head.number)) << 1 | 1;
 }
 
 }  // namespace
@@ -85,10 +92,28 @@ Task<records::KafkaGroups> LocalGroups::find_unended() {
     co_return all;
 }
 
-Task<Result<records::KafkaGroups>> LocalGroups::abort_transaction(groups::GroupKey key) {
+Task<Result<records::KafkaGroups>> LocalGroups::issue_transaction_ticket(groups::GroupKey key) {
+    const Loop& any = *shared_.loops.front();
+    records::KafkaGroups reply;
+    const auto look = [&reply](groups::TransactionalId& id, const groups::Context&) {
+        proto::set_ticket(reply, transaction_ticket(id.head()));
+        return Code::kNone;
+    };
+    if (co_await on_loop(any.home_of(groups::container_of_group(key, any.shard.containers().size())),
+                         [&](Subrequest& subrequest) { return run_on_id(subrequest, key, RequestKind::kOther, look); }))
+        co_return Error{ErrorCode::kUnavailable, "the coordinator of the transactional id is moving; try again"};
+    co_return reply;
+}
+
+Task<Result<records::KafkaGroups>> LocalGroups::abort_transaction(groups::GroupKey key, std::uint64_t ticket) {
     const Loop& any = *shared_.loops.front();
     groups::Attempt attempt;
+    bool has_begun = false;
     const auto step = [&](groups::TransactionalId& id, const groups::Context& context) {
+        // The producer has begun another transaction than the one that the caller saw.
+        if (ticket != 0 && id.exists() && ticket != transaction_ticket(id.head()))
+            return has_begun ? Code::kNone : Code::kInvalidTxnState;
+        has_begun = true;
         return id.abort(attempt, context);
     };
     const Failure failure =

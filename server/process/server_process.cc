@@ -364,6 +364,7 @@ controller::ControllerOptions ServerProcess::controller_options() {
                                       .scaling = settings_.scaling_options(),
                                       .epochs_before_head = *settings_.epochs_before_head});
     if (broker_) options.find_subscribers = std::bind_front(&kafka::Broker::find_subscribers, &*broker_);
+    if (broker_) options.drop_groups = std::bind_front(&kafka::Broker::drop_scope, &*broker_);
     return options;
 }
 

@@ -5,6 +5,6 @@ find_path(MILLRACE_RDKAFKA_HEADERS librdkafka/rdkafka.h REQUIRED)
 millrace_library(mirror_kafka
   SOURCES ages.cc group_copies.cc kcat_file.cc librdkafka.cc partition_copies.cc run.cc source_cluster.cc
     source_reader.cc target_topics.cc topic_account.cc topic_source.cc
-  USES base client kafka_batch mirror model proto runtime runtime_asio wire
+  USES base client frontend kafka_batch mirror model proto runtime runtime_asio wire
   LIBRARIES ${CMAKE_DL_LIBS})
 millrace_test(mirror_kafka SOURCES kcat_file_test.cc run_test.cc USES mirror_kafka)

@@ -9,6 +9,7 @@
 #include "common/wire/messages.h"
 #include "proto/controller/kafka_groups.h"
 #include "proto/records/kafka_groups.pb.h"
+#include "server/frontend/kafka_groups.h"
 
 namespace millrace::mirror {
 namespace {
@@ -106,14 +107,13 @@ Task<Result<void>> GroupCopies::copy(SourceGroup source, Result<std::vector<Grou
     if (request.topics().empty()) co_return ok();
 
     client::ClientCore& target = context_.target;
-    std::string body = request.SerializeAsString();
-    const std::size_t digest = std::hash<std::string>{}(body) + lost_links;
+    const std::size_t digest = std::hash<std::string>{}(request.SerializeAsString()) + lost_links;
     const MonotonicTime now = target.runtime.clock.now();
     if (const auto old = stored_.find(group); account == nullptr && old != stored_.end() &&
                                               old->second.digest == digest && !old->second.runs_on_copy &&
                                               now < old->second.at + kRepeatOffsetsEvery)
         co_return ok();
-    const auto answer = co_await target.controller.call(std::string{proto::kKafkaGroupsMethod}, std::move(body));
+    const auto answer = co_await server::send_to_kafka_groups(target.controller, request, target.controller.normally());
     if (!answer && answer.error().is(ErrorCode::kUnsupported)) {
         co_return Error{ErrorCode::kUnsupported,
                         "cannot copy the offsets of groups: the target has no Kafka port. Start its servers with "
@@ -121,7 +121,7 @@ Task<Result<void>> GroupCopies::copy(SourceGroup source, Result<std::vector<Grou
     }
     if (!answer) co_return Error{answer.error()}.while_doing("copying the offsets of " + title);
     records::KafkaGroups reply;
-    if (!reply.ParseFromString(*answer))
+    if (!reply.ParseFromString(answer->body))
         co_return Error{ErrorCode::kBadRequest, "the reply about a group is malformed"};
     Stored& stored = stored_[group];
     if (!reply.troubles().empty() && !stored.runs_on_copy && !context_.finishes) context_.say(reply.troubles(0));

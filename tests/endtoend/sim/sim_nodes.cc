@@ -486,7 +486,9 @@ Task<Result<void>> SimNodes::serve(std::uint32_t node, Process& process) {
         MR_CO_TRY_VOID(co_await process.node->start_bookie());
     }
     if (machine.roles.controller) {
-        MR_CO_TRY_VOID(co_await process.node->start_controller({.listen = {host, kControllerPort}}));
+        controller::ControllerOptions control{.listen = {host, kControllerPort}};
+        if (process.kafka) control.drop_groups = std::bind_front(&kafka::Broker::drop_scope, &*process.kafka);
+        MR_CO_TRY_VOID(co_await process.node->start_controller(std::move(control)));
     }
     co_return co_await process.node->run([&process] { process.ready = true; });
 }

@@ -86,6 +86,7 @@ Task<Result<void>> PortRig::start_process() {
     process.local_calls.add(std::string{proto::kKafkaGroupsMethod}, process.broker->group_calls());
     process.local_calls.add(std::string{proto::kKafkaQueuesMethod}, process.broker->queue_calls());
     control.find_subscribers = std::bind_front(&Broker::find_subscribers, &*process.broker);
+    control.drop_groups = std::bind_front(&Broker::drop_scope, &*process.broker);
     store.ports = {process.broker->data_port({"0.0.0.0", 12345}), process.broker->kafka_port({"0.0.0.0", kKafkaPort})};
     store.loops = &process.loops.loops();
     store.limits = process.limits.get();
