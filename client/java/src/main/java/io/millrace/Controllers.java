@@ -7,6 +7,7 @@ import com.google.protobuf.Parser;
 import io.millrace.MillraceException.Code;
 import io.millrace.proto.Pb;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.Collection;
 import java.util.HashSet;
 import java.util.LinkedHashMap;
@@ -31,6 +32,39 @@ final class Controllers {
     private static final long SECOND = 1_000_000_000;
     private static final String LIST = "getControllerServerList";
     private static final byte[] EMPTY = {};
+
+    // These follow proto/controller/identities.h.
+    private static final String TICKET = "/millrace.Cluster/getTicket";
+    private static final String TICKET_UNUSED = "the ticket is outdated, and no request with it has taken effect";
+    private static final String TICKET_IN_DOUBT = "the ticket is outdated, and a request with it may have taken effect";
+    private static final Set<String> CALLS_WITH_TICKET = Set.of(
+            "createScope",
+            "deleteScope",
+            "createStream",
+            "updateStream",
+            "scale",
+            "truncateStream",
+            "sealStream",
+            "deleteStream",
+            "createReaderGroup",
+            "deleteReaderGroup",
+            "deleteScopeRecursive",
+            "createKeyValueTable",
+            "deleteKeyValueTable",
+            "removeWriter",
+            "openBookmark",
+            "deleteBookmark",
+            "changeSchemas",
+            "createCopy",
+            "changeCopy",
+            "createTopic",
+            "changeTopic",
+            "partitionTopic",
+            "truncateTopic",
+            "deleteTopic",
+            "change");
+    /** A ticket is outdated only by a change that has succeeded, so only a flood of those uses so many. */
+    private static final int TICKETS_MAX = 100;
 
     /**
      * How a call waits, in nanoseconds.
@@ -97,13 +131,47 @@ final class Controllers {
     /** {@code judge} converts the reply, or throws. Its errors say whether an earlier attempt may have taken effect. */
     <R, T> CompletableFuture<T> call(
             String method, MessageLite request, Parser<R> parser, Patience patience, Function<R, T> judge) {
-        Call call = new Call(method, request.toByteArray(), patience);
-        call.next();
-        CompletableFuture<T> judged = call.result.thenApply(reply -> judge.apply(parse(parser, reply)));
-        return judged.exceptionally(failure -> {
-            MillraceException error = MillraceException.of(failure);
-            throw error.withEffect(patience.changes && (call.inDoubt || error.mayHaveTakenEffect()));
-        });
+        boolean needsTicket = CALLS_WITH_TICKET.contains(method.substring(method.lastIndexOf('/') + 1));
+        byte[] bytes = request.toByteArray();
+        CompletableFuture<Call> ended =
+                needsTicket ? callOnce(method, bytes, patience, TICKETS_MAX) : new Call(method, bytes, patience).run();
+        return ended.thenCompose(call -> call.result
+                .thenApply(reply -> judge.apply(parse(parser, reply)))
+                .exceptionally(failure -> {
+                    MillraceException error = MillraceException.of(failure);
+                    throw error.withEffect(patience.changes && (call.inDoubt || error.mayHaveTakenEffect()));
+                }));
+    }
+
+    /** Appends a ticket to the request, so that a delayed or repeated one has no effect. */
+    private CompletableFuture<Call> callOnce(String method, byte[] request, Patience patience, int ticketsLeft) {
+        if (ticketsLeft == 0) {
+            throw new MillraceException(Code.UNAVAILABLE, "other changes keep overtaking " + method + "; try again");
+        }
+        return new Call(TICKET, EMPTY, patience)
+                .run()
+                .thenCompose(ticket -> ticket.result)
+                .exceptionally(failure -> {
+                    MillraceException error = MillraceException.of(failure);
+                    // Pravega and older servers know no tickets, and change objects by their names.
+                    if (error.code() == Code.UNSUPPORTED) return EMPTY;
+                    throw error.during("cannot begin " + method).withEffect(false);
+                })
+                .thenCompose(ticket -> {
+                    byte[] body = Arrays.copyOf(request, request.length + ticket.length);
+                    System.arraycopy(ticket, 0, body, request.length, ticket.length);
+                    return new Call(method, body, patience).run();
+                })
+                .thenCompose(call -> {
+                    if (call.failedWith(TICKET_IN_DOUBT) && call.inDoubt) {
+                        String text = "the reply to " + method + " was lost, and the server cannot tell whether it has"
+                                + " taken effect. Look at the object before you repeat the change";
+                        throw new MillraceException(Code.UNAVAILABLE, text).withEffect(true);
+                    }
+                    return call.failedWith(TICKET_IN_DOUBT) || call.failedWith(TICKET_UNUSED)
+                            ? callOnce(method, request, patience, ticketsLeft - 1)
+                            : CompletableFuture.completedFuture(call);
+                });
     }
 
     boolean isCluster() {
@@ -185,6 +253,7 @@ final class Controllers {
         private final List<Member> tried = new ArrayList<>();
         private final Map<Endpoint, String> reasons = new LinkedHashMap<>();
         private @Nullable MillraceException refusal;
+        private String lastError = "";
         private int rounds;
 
         Call(String method, byte[] request, Patience patience) {
@@ -194,24 +263,31 @@ final class Controllers {
             end = System.nanoTime() + patience.tries;
         }
 
-        void next() {
-            Member member = Objects.requireNonNullElse(firstExcept(tried), current);
-            CompletableFuture<byte[]> awake = CompletableFuture.completedFuture(EMPTY);
-            // A frozen controller would apply the change when it wakes, long after another one has.
-            if (patience == forWorkflow && members.size() > 1) {
-                awake = attempt(member, LIST, EMPTY).exceptionally(failure -> {
-                    if (isAnswer(failure)) return EMPTY;
-                    throw MillraceException.of(failure).withEffect(false);
-                });
-            }
-            awake.thenCompose(list -> attempt(member, method, request)).whenComplete((reply, failure) -> {
-                if (failure != null) {
-                    failed(member, MillraceException.of(failure));
-                    return;
-                }
-                discover();
-                result.complete(reply);
+        /** Completes normally once {@code result} is complete. */
+        CompletableFuture<Call> run() {
+            next();
+            return result.handle((reply, failure) -> {
+                if (failure != null) lastError = String.valueOf(failure.getMessage());
+                return this;
             });
+        }
+
+        boolean failedWith(String text) {
+            return lastError.contains(text);
+        }
+
+        private void next() {
+            Member member = Objects.requireNonNullElse(firstExcept(tried), current);
+            CompletableFuture.completedFuture(member)
+                    .thenCompose(chosen -> attempt(chosen, method, request))
+                    .whenComplete((reply, failure) -> {
+                        if (failure != null) {
+                            failed(member, MillraceException.of(failure));
+                            return;
+                        }
+                        discover();
+                        result.complete(reply);
+                    });
         }
 
         private CompletableFuture<byte[]> attempt(Member member, String name, byte[] body) {
