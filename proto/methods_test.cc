@@ -10,6 +10,7 @@
 #include <type_traits>
 
 #include "proto/controller/controller.pb.h"
+#include "proto/controller/ticket.h"
 #include "proto/testing/page_tables.h"
 
 namespace millrace::proto {
@@ -67,6 +68,45 @@ TEST(ControllerMethods, AreConsistent) {
         ASSERT_NE(reply, nullptr) << row.name;
         EXPECT_EQ(row.token != Token::kNone, reply->FindFieldByName("delegationToken") != nullptr) << row.name;
     }
+}
+
+// A new call must say why a late or repeated request does no harm. tests/endtoend/sim/late_requests_test.cc then fails
+// until it delays each call that has a ticket.
+TEST(ControllerMethods, EachHasAnIdentityOrChangesNothing) {
+    std::vector<ControllerMethod> rows{kControllerMethods.begin(), kControllerMethods.end()};
+    rows.insert(rows.end(), kOwnMethods.begin(), kOwnMethods.end());
+    for (const ControllerMethod& row : rows) {
+        const auto reads = std::ranges::count(kReadingCalls, row.name);
+        EXPECT_EQ(reads + std::ranges::count(kCallsWithTicket, row.name) +
+                      std::ranges::count(kCallsWithOwnIdentity, row.name, &OwnIdentity::call),
+                  1)
+            << row.name << " needs one entry in proto/controller/identities.h";
+        EXPECT_FALSE(reads > 0 && row.log == Log::kYes) << row.name << " is logged as a change";
+    }
+    EXPECT_EQ(rows.size(), kReadingCalls.size() + kCallsWithTicket.size() + kCallsWithOwnIdentity.size());
+}
+
+TEST(Tickets, TheJavaClientKnowsTheSameCallsAndRefusals) {
+    const std::string java = testing::read_source("client/java/src/main/java/io/millrace/Controllers.java");
+    std::vector<std::string_view> texts{kTicketMethod, kTicketUnused, kTicketInDoubt};
+    texts.insert(texts.end(), kCallsWithTicket.begin(), kCallsWithTicket.end());
+    for (const std::string_view text : texts)
+        EXPECT_NE(java.find('"' + std::string{text} + '"'), std::string::npos) << text;
+}
+
+TEST(Tickets, ARecordTellsRepeatsFromOvertakenCalls) {
+    Tickets applied;
+    for (Ticket ticket = 10; ticket <= Ticket{10} * kTicketsKept; ticket += 10) note_ticket(applied, ticket);
+    EXPECT_TRUE(is_repeat(applied, 10).value());
+    EXPECT_FALSE(is_repeat(applied, 0).value());
+    EXPECT_FALSE(is_repeat(applied, 1000).value());
+    EXPECT_EQ(fate_of_ticket(is_repeat(applied, 15).error()), Fate::kNotApplied);
+    note_ticket(applied, 1000);
+    EXPECT_EQ(fate_of_ticket(is_repeat(applied, 10).error()), Fate::kUnknown);
+
+    // A restore has written the record to a metadata store whose ids begin anew.
+    drop_foreign_tickets(applied, 25);
+    EXPECT_FALSE(is_repeat(applied, 26).value());
 }
 
 std::string words(Permission permission) {

@@ -7,6 +7,7 @@
 
 #include "client/table/calls.h"
 #include "proto/controller/controller.pb.h"
+#include "proto/controller/identities.h"
 #include "proto/controller/methods.h"
 #include "proto/controller/refusal_reason.h"
 #include "tests/sim/world.h"
@@ -35,6 +36,7 @@ protected:
     ControllerClientTest()
         : controller{world.add_node("app").runtime(),
                      std::make_unique<ScriptedChannel>([this](const std::string& method, const std::string& body) {
+                         if (method == proto::kTicketMethod) return next_ticket();
                          ++calls;
                          method_called = method;
                          return script(body);
@@ -55,6 +57,7 @@ protected:
     ControllerClient controller;
     int calls = 0;
     std::string method_called;
+    std::function<Result<std::string>()> next_ticket = [] { return Error{ErrorCode::kUnsupported, "as Pravega"}; };
     std::function<Result<std::string>(const std::string&)> script;
     const StreamName stream{"scope", "stream"};
 };
@@ -118,6 +121,34 @@ TEST_F(ControllerClientTest, AnErrorHasTheFateOfAllAttempts) {
     EXPECT_EQ(remove_after(lost, never_left).error().fate(), Fate::kUnknown);
     EXPECT_EQ(remove_after(never_left, Error{ErrorCode::kNoSpace, "full"}).error().fate(), Fate::kNotApplied);
     EXPECT_TRUE(remove_after(lost, reply_with<pb::DeleteStreamStatus>(pb::DeleteStreamStatus::SUCCESS)).ok());
+}
+
+TEST_F(ControllerClientTest, AChangeGetsANewTicketOnlyIfTheOldOneHadNoEffect) {
+    using Replies = std::vector<Result<std::string>>;
+    std::string tickets;  // the last byte of each request
+    const auto seal = [&](const Replies& replies) {
+        calls = 0;
+        tickets.clear();
+        next_ticket = [next = 'a']() mutable -> Result<std::string> { return std::string(1, next++); };
+        script = [&](const std::string& body) {
+            tickets += body.back();
+            return replies.at(static_cast<std::size_t>(calls - 1));
+        };
+        return world.run([&] { return controller.seal(stream); });
+    };
+    const Error lost{ErrorCode::kTimedOut, "no answer in time", Fate::kUnknown};
+    const std::string done = reply_with<pb::UpdateStreamStatus>(pb::UpdateStreamStatus::SUCCESS);
+    EXPECT_TRUE(seal({lost, proto::outdated_ticket(Fate::kNotApplied), done}).ok());
+    EXPECT_EQ(tickets, "aab");
+    EXPECT_TRUE(seal({proto::outdated_ticket(Fate::kUnknown), done}).ok());
+    EXPECT_EQ(tickets, "ab");
+    EXPECT_EQ(seal({lost, proto::outdated_ticket(Fate::kUnknown)}).error().fate(), Fate::kUnknown);
+    EXPECT_EQ(tickets, "aa");
+
+    next_ticket = [&]() -> Result<std::string> { return lost; };
+    calls = 0;
+    EXPECT_EQ(world.run([&] { return controller.seal(stream); }).error().fate(), Fate::kNotApplied);
+    EXPECT_EQ(calls, 0);
 }
 
 // Pravega gives this answer to every repeat.

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "common/runtime/at_once.h"
+#include "common/runtime/mutant.h"
 #include "common/telemetry/audit.h"
 #include "proto/controller/identities.h"
 #include "proto/controller/kafka_groups.h"
@@ -248,7 +249,8 @@ GroupAdmin::Answer GroupAdmin::issue_ticket(const Caller& caller, Request reques
         const std::string resource = group_resource(request.scope(), request.group());
         MR_CO_TRY_VOID(need_for_group_call(caller, shared_.options.to_use_groups, resource));
     }
-    if (shared_.loops.empty() || !allows(shared_.loops.front()->shard.commons().options.level(), feature::kTickets))
+    if (shared_.loops.empty() || MR_MUTANT("groups.no_tickets") ||
+        !allows(shared_.loops.front()->shard.commons().options.level(), feature::kTickets))
         co_return records::KafkaGroups{};
     co_return co_await ask_owner(std::move(request));
 }
