@@ -421,6 +421,7 @@ Task<Result<segments::Tickets>> Steps::take_tickets(const StreamName& name, cons
 // an earlier one has replaced the record.
 Task<Result<void>> Steps::change_all(StreamName name, metadata::ChangeId created, std::vector<SegmentId> ids,
                                      SegmentChange change) {
+    if (ids.empty()) co_return ok();
     MR_CO_TRY(auto tickets, co_await take_tickets(name, ids));
     if (!tickets.empty()) {
         MR_CO_TRY(const store::StoredStream still, co_await store_.load(name));

@@ -8,6 +8,7 @@
 #include "common/telemetry/metrics.h"
 #include "common/wire/transaction_steps.h"
 #include "proto/controller/kafka_groups.h"
+#include "proto/controller/ticket.h"
 #include "proto/records/kafka_groups.pb.h"
 #include "segmentstore/groups/change.h"
 #include "server/kafka/testing/rig/port_fixture.h"
@@ -132,8 +133,9 @@ protected:
         return ids;
     }
     Result<records::KafkaGroups> operate(Action::Action action, const std::string& id = "",
-                                         const std::string& user = "") {
+                                         const std::string& user = "", proto::Ticket ticket = 0) {
         Action request;
+        if (ticket != 0) proto::set_ticket(request, ticket);
         request.set_action(action);
         request.set_scope("kafka");
         request.set_group(id);
@@ -362,6 +364,18 @@ TEST_P(KafkaTransactions, ToolsAndOperatorsSeeAndAbortThem) {
     expect_done(client, {});
     EXPECT_EQ(end(client, one, true), Code::kProducerFenced);
     EXPECT_EQ(operate(Action::LIST_TRANSACTIONS).value().transactions_size(), 0);
+}
+
+TEST_P(KafkaTransactions, ALateAbortSparesTheNextTransaction) {
+    Client& client = begin_with_topics();
+    Transactor one = started(client);
+    work(client, one, 1);
+    const proto::Ticket ticket = proto::ticket_of(operate(Action::TRANSACTION_TICKET, "id").value());
+    EXPECT_TRUE(operate(Action::ABORT_TRANSACTION, "id", "", ticket).ok());
+    one = started(client);
+    work(client, one, 1);
+    EXPECT_TRUE(operate(Action::ABORT_TRANSACTION, "id", "", ticket).error().is(ErrorCode::kFailedPrecondition));
+    EXPECT_EQ(end(client, one, true), Code::kNone);
 }
 
 TEST_P(KafkaTransactions, AnIdItsTopicsAndItsGroupsNeedPermission) {

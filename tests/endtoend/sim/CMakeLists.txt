@@ -24,6 +24,8 @@ millrace_test(sim_timelines SOURCES ownership_test.cc recoveries_test.cc timelin
 millrace_test(sim_controllers SOURCES controllers_test.cc late_creation_test.cc
   USES sim_cluster sim telemetry LABELS sim SANITIZER none)
 millrace_test(sim_tables SOURCES table_test.cc USES sim_cluster sim telemetry LABELS sim SANITIZER none SECOND *Mutants.*)
+millrace_test(sim_late_requests SOURCES late_requests.cc late_requests_test.cc late_workload.cc
+  USES sim_cluster sim telemetry LABELS sim SANITIZER none SECOND *Mutants.* SimLateRequestsRun.*)
 millrace_test(sim_moves SOURCES moves_test.cc zones_test.cc USES sim_cluster sim telemetry LABELS sim SANITIZER none)
 millrace_test(sim_kafka
   SOURCES kafka_caller.cc kafka_checkers.cc kafka_clients.cc kafka_copier.cc kafka_copy_checker.cc
