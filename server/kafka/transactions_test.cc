@@ -11,6 +11,7 @@
 #include "proto/controller/ticket.h"
 #include "proto/records/kafka_groups.pb.h"
 #include "segmentstore/groups/change.h"
+#include "segmentstore/groups/group_log.h"
 #include "server/kafka/testing/rig/port_fixture.h"
 #include "server/kafka/testing/transactor.h"
 
