@@ -294,9 +294,7 @@ GroupAdmin::Answer GroupAdmin::serve_group(const Caller& caller, Request request
     const std::string resource = group_resource(request.scope(), request.group());
     const bool only_shows = action == Request::DESCRIBE || action == Request::TERMS;
     const bool configures = action == Request::CONFIGURE || action == Request::CREATE_SHARE;
-    const bool tries_creation = action == Request::CONFIGURE && request.only_checks() && !request.topics().empty();
-    const bool moves = action == Request::RESET || action == Request::CREATE_SHARE || tries_creation;
-    if (action != Request::CONFIGURE) request.clear_only_checks();
+    const bool moves = action == Request::RESET || action == Request::CREATE_SHARE;
     MR_CO_TRY_VOID(
         need_for_group_call(caller, only_shows ? Permission::kRead : shared_.options.to_use_groups, resource));
     const bool needs_terms = configures || action == Request::TERMS;
@@ -369,7 +367,7 @@ GroupAdmin::Answer GroupAdmin::serve_group(const Caller& caller, Request request
                              .object = request.scope() + "/" + escaped_group_id(request.group()),
                              .detail = detail};
     const bool changes = action != Request::CONFIGURE || (!request.only_checks() && !request.settings().empty());
-    if (changes || tries_creation) MR_CO_TRY_VOID(check_owner(caller, owner_name(shared_, caller), request, group));
+    if (changes) MR_CO_TRY_VOID(check_owner(caller, owner_name(shared_, caller), request, group));
     if (!moves) {
         topics.clear();
         for (const auto& topic : group.topics()) topics.insert(topic.name());

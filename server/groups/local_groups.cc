@@ -80,11 +80,6 @@ records::KafkaGroup to_terms(const groups::GroupKey& key, const groups::Group& g
     return record;
 }
 
-// A check of settings that names topics is the dry run of a creation.
-bool creates_share_group(const GroupsRequest& request) {
-    return request.action() == GroupsRequest::CREATE_SHARE || (request.only_checks() && !request.topics().empty());
-}
-
 bool names_topic(const records::KafkaGroup& group, const std::string& name) {
     return std::ranges::any_of(group.topics(), [&](const auto& topic) { return topic.name() == name; });
 }
@@ -94,9 +89,9 @@ groups::Refusal change_group(groups::Group& group, const GroupsRequest& request,
     if (request.action() != GroupsRequest::RESET) {
         const groups::Refusal refusal =
             group.configure({request.settings().begin(), request.settings().end()}, context);
-        if (refusal || !creates_share_group(request)) return refusal;
+        if (refusal || request.action() == GroupsRequest::CONFIGURE) return refusal;
     }
-    if (creates_share_group(request) || group.type() == groups::GroupType::kShare)
+    if (request.action() == GroupsRequest::CREATE_SHARE || group.type() == groups::GroupType::kShare)
         return group.reset_starts(to_starts(request.topics()), context);
     std::vector<groups::OffsetEdit> edits;
     for (const auto& topic : request.topics()) {
@@ -457,7 +452,7 @@ Task<Result<records::KafkaGroups>> LocalGroups::answer(GroupsRequest request) {
     bool is_taken = false;
     groups::Refusal refusal;
     const auto step = [&](groups::Group& group, const groups::Context& context) {
-        is_taken = creates_share_group(request) && !group.is_unused() && !once.is_repeat;
+        is_taken = request.action() == GroupsRequest::CREATE_SHARE && !group.is_unused() && !once.is_repeat;
         if (changes && !is_taken && !once.is_repeat) {
             groups::Group trial = group;
             if (!trial.exists()) trial.claim(request.owner());
