@@ -134,6 +134,11 @@ int read_alone(const CommandLine& line, const ReadArguments& arguments, const Re
                                       : locate_span(span, arguments.follow, (*client)->streams());
     if (!options) return fail(line, options.error());
     bool is_from_oldest = !span.from.position && !span.from.tail;
+    // Only a reader from the head knows that it has not missed the records which a topic has deleted behind its head.
+    if (options->position && !span.from.position) {
+        const Result<Position> head = (*client)->streams().head(span.stream);
+        if (head && head->offsets == options->position->offsets) options->position.reset();
+    }
     std::unique_ptr<Bookmark> bookmark;
     if (arguments.bookmark) {
         // A misspelt stream must neither create a bookmark nor fence a program.

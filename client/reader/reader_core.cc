@@ -66,7 +66,9 @@ Task<Result<std::shared_ptr<ReaderCore>>> ReaderCore::open(ClientCore& client, S
         }
         if (keys == ReadKeys::kAll) MR_CO_TRY_VOID(co_await group::check_complete(client, what, *options.until));
     }
+    const bool resumes = options.position && keys == ReadKeys::kAll;
     auto reader = std::make_shared<ReaderCore>(client, std::move(stream), std::move(options), std::move(start));
+    reader->resumes_ = resumes;
     reader->later_starts_ = std::move(later_starts);
     if (skipped) reader->handover_.push(Failure{std::move(*skipped), false});
     const auto begun = co_await reader->begin();
@@ -115,6 +117,7 @@ Task<void> ReaderCore::fetch(SegmentId segment, std::int64_t offset) {
     const bool bounded = options_.until && options_.until->offsets.contains(segment);
     SegmentFetcher fetcher{context_, stream_, segment, offset,
                            bounded ? options_.until->offsets.at(segment) : INT64_MAX};
+    if (resumes_) fetcher.report_all_deletions();
     const auto read_ahead = std::make_shared<ReadAhead>();
     bool ended = false;
     while (!ended && !fetcher.at_until()) {

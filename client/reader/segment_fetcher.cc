@@ -173,8 +173,9 @@ Task<Result<SegmentFetcher::Fetched>> SegmentFetcher::take_reply(wire::Message r
     if (auto* read = std::get_if<wire::SegmentRead>(&reply);
         read && read->segment == name_ && read->offset == offset_) {
         if (read->data.empty() && !read->end_of_segment) MR_CO_TRY_VOID(co_await context_.pause(kEmptyReplyPause));
-        if (form_ == wire::ReadForm::kSparse && wire::is_gap(read->data.view())) co_return take_sparse(read->data);
+        if (wire::takes_gaps(form_) && wire::is_gap(read->data.view())) co_return take_sparse(read->data);
         if (!read->data.empty()) form_ = wire::ReadForm::kRecords;
+        if (read->at_tail) report_all_deletions();
         co_return take_data(std::move(read->data), read->end_of_segment);
     }
     if (std::holds_alternative<wire::SegmentIsSealed>(reply)) co_return take_data({}, true);
@@ -184,8 +185,8 @@ Task<Result<SegmentFetcher::Fetched>> SegmentFetcher::take_reply(wire::Message r
     if (const auto* gap = std::get_if<wire::SegmentIsTruncated>(&reply); gap && gap->start_offset > offset_) {
         retry_.worked();
         // A cleaning may have taken the records, also the one of which the reader has a part.
-        const bool asks_again = std::exchange(form_, wire::ReadForm::kSparse) != wire::ReadForm::kSparse &&
-                                std::exchange(refused_at_, offset_) != offset_;
+        const bool asks_again =
+            !wire::takes_gaps(std::exchange(form_, sparse_form_)) && std::exchange(refused_at_, offset_) != offset_;
         offset_ = asks_again ? position() : gap->start_offset;
         cutter_.reset();
         if (asks_again) co_return Fetched{};

@@ -78,6 +78,10 @@ public:
     // Every error is final. REQUIRES: !at_until().
     Task<Result<Fetched>> fetch(std::size_t bytes_max);
 
+    // Deleted records can lie behind the head, inside a commit. A reader that began there has not missed them, so the
+    // fetcher reports them only after this call, or once it has reached the tail.
+    void report_all_deletions() { sparse_form_ = wire::ReadForm::kStrict; }
+
     // The end of the last whole event.
     std::int64_t position() const { return offset_ - static_cast<std::int64_t>(cutter_.pending_bytes()); }
     // Includes the part of an incomplete event.
@@ -106,6 +110,7 @@ private:
     std::optional<Error> damage_;  // a corruption error, reported after the events that precede it
     int damaged_reads_ = 0;
     wire::ReadForm form_ = wire::ReadForm::kRecords;
+    wire::ReadForm sparse_form_ = wire::ReadForm::kSparse;
     std::int64_t refused_at_ = -1;  // the store has called this offset truncated, but may serve a sparse read
     bool store_was_away_ = false;   // the store was unreachable, so it may have been restored from a backup
     std::uint64_t broken_;          // the number of broken connections at the last read

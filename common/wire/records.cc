@@ -36,7 +36,8 @@ void encode_read_records(const ReadSegment& message, ByteBuffer& out, ReadForm f
     const std::size_t begin = out.size();
     encode(message, out);
     out.append(as_bytes(kRecordsSuffix));
-    if (form == ReadForm::kSparse) BigEndianWriter{out}.u8(1);
+    if (takes_gaps(form)) BigEndianWriter{out}.u8(1);
+    if (form == ReadForm::kStrict) BigEndianWriter{out}.u8(1);
     BigEndianWriter{out}.patch_u32(begin + 4, static_cast<std::uint32_t>(out.size() - begin - kFrameHeaderBytes));
 }
 
@@ -45,7 +46,8 @@ ReadForm form_of_read(ByteView payload) {
     in.bytes(std::size_t{in.u16()} + 8 + 4);  // the segment, the offset and the length
     in.bytes(std::size_t{in.u16()} + 8);      // the token and the request id
     if (as_text(in.bytes(kRecordsSuffix.size())) != kRecordsSuffix) return ReadForm::kEvents;
-    return in.u8() == 1 ? ReadForm::kSparse : ReadForm::kRecords;
+    if (in.u8() != 1) return ReadForm::kRecords;
+    return in.u8() == 1 ? ReadForm::kStrict : ReadForm::kSparse;
 }
 
 void put_gap(std::int64_t positions, ByteBuffer& out) {

@@ -17,7 +17,9 @@ namespace millrace::wire {
 
 // The form in which a read gets the contents of a topic's segment. Other segments ignore it.
 // kSparse is like kRecords, but the reader is between two records, and takes a reply with gaps.
-enum class ReadForm : std::uint8_t { kEvents, kRecords, kSparse };
+// kStrict is like kSparse, but deleted records are a truncation even if kept ones precede them.
+enum class ReadForm : std::uint8_t { kEvents, kRecords, kSparse, kStrict };
+constexpr bool takes_gaps(ReadForm form) { return form >= ReadForm::kSparse; }
 
 // Appends a whole ReadSegment frame with the suffix that asks for records. A server without topics ignores the suffix.
 void encode_read_records(const ReadSegment& message, ByteBuffer& out, ReadForm form = ReadForm::kRecords);

@@ -47,8 +47,8 @@ void put_event_prefix(std::size_t value_bytes, ByteBuffer& out) {
 bool reads_cleaned(const container::Container& container, const container::Segment& segment, EventPosition position,
                    ReadForm form) {
     const container::SegmentFrames& frames = frames_of(segment);
-    return form == ReadForm::kSparse && !container.stopped() && !segment.committed.deleted &&
-           frames.has_cleaned_range() && position >= EventPosition{0} && position < frames.start.event;
+    return wire::takes_gaps(form) && !container.stopped() && !segment.committed.deleted && frames.has_cleaned_range() &&
+           position >= EventPosition{0} && position < frames.start.event;
 }
 
 // The segment that stores the event position: the segment itself, or its front.
@@ -73,7 +73,7 @@ public:
           position_{position},
           length_{length},
           form_{form == ReadForm::kEvents ? form : ReadForm::kRecords},
-          takes_gaps_{form == ReadForm::kSparse},
+          passes_hidden_{form == ReadForm::kSparse},
           hidden_before_{form == ReadForm::kEvents ? hidden.deleted_before : hidden.expired_before},
           expired_before_{hidden.expired_before} {
         frames_.start_at(needed());
@@ -193,9 +193,9 @@ private:
 
     ReadOutcome pass_hidden() {
         reads_.places_.remember({container_, frames_.segment()->key, resumes_at_->number()}, spot_);
-        ReadOutcome outcome = outcome_with(takes_gaps_ ? ReadStatus::kData : ReadStatus::kFailed);
-        if (takes_gaps_) {
-            // A notice would also reach each new reader from the head, and stop those that must miss nothing.
+        ReadOutcome outcome = outcome_with(passes_hidden_ ? ReadStatus::kData : ReadStatus::kFailed);
+        if (passes_hidden_) {
+            // This reader may have begun after the deletion, and then it has missed nothing.
             MR_LOG_INFO("a reader passes records that were deleted from a commit", {"segment", frames_.segment()->name},
                         {"from", position_.number()}, {"to", resumes_at_->number()});
             ByteBuffer gap;
@@ -319,7 +319,7 @@ private:
     EventPosition position_;            // of the next byte of the reply
     const std::size_t length_;
     const ReadForm form_;
-    const bool takes_gaps_;
+    const bool passes_hidden_;
     const RecordOffset hidden_before_;
     const RecordOffset expired_before_;
     bool has_expired_ = false;
