@@ -30,7 +30,7 @@ millrace_library(controller
     transport wire)
 add_subdirectory(testing)
 millrace_test(controller_rules SOURCES cluster/load_balancer_test.cc cluster/placement_test.cc
-    stream/companions_test.cc stream/cut_test.cc stream/retention_rules_test.cc
+    retention/topic_rules_test.cc stream/companions_test.cc stream/cut_test.cc stream/retention_rules_test.cc
     stream/stream_rules_test.cc scaling/load_history_test.cc scaling/planner_test.cc scaling/stream_load_test.cc
     time/watermark_test.cc USES controller sim)
 millrace_test(controller_store SOURCES store/stream_store_test.cc USES controller metadata_testing sim LABELS sim)
@@ -44,6 +44,7 @@ millrace_test(controller_service SOURCES service/config_test.cc service/conversa
     service/marks_test.cc service/reader_groups_test.cc service/service_test.cc service/writers_test.cc
   USES controller controller_testing metadata_testing sim LABELS sim)
 millrace_test(controller_topics SOURCES service/growth_test.cc service/partitions_test.cc service/topic_faults_test.cc
+    service/topic_limits_test.cc
     service/topics_test.cc
   USES controller controller_testing metadata_testing sim LABELS sim)
 millrace_test(controller_tables SOURCES tables/tables_test.cc USES controller controller_testing metadata_testing sim LABELS sim)

@@ -20,6 +20,33 @@ TEST(StreamPolicy, LeavesWhatWasNotSaid) {
     EXPECT_EQ(apply(words, kPlain)->min_segments, 5);
 }
 
+TEST(StreamPolicy, ChangesOnlyTheNamedLimitsOfATopic) {
+    using Text = std::optional<std::string>;
+    const auto changes = [](RetentionPolicy shown, Text retention, Text least, Text most) {
+        PolicyWords words;
+        words.retention = std::move(retention);
+        words.keep_at_least = std::move(least);
+        words.keep_at_most = std::move(most);
+        StreamConfig config = kPlain;
+        config.retention = policy_to_change(words, shown);
+        std::string text;
+        for (const auto& [name, value] : limit_changes(words, apply(words, config).value().retention))
+            text += name.substr(name.find("retention.") + 10) + "=" + value.value_or("") + " ";
+        return text;
+    };
+    const RetentionPolicy aged{RetentionPolicy::By::kMilliseconds, 1000, 9000};
+    const RetentionPolicy sized{RetentionPolicy::By::kBytes, 1000, 0};
+    EXPECT_EQ(changes(sized, {}, {}, "30s"), "max.ms=30000 ");
+    EXPECT_EQ(changes(aged, {}, {}, "5KB"), "max.bytes=5000 ");
+    EXPECT_EQ(changes(aged, {}, {}, "0"), "max.bytes= max.ms= ");
+    EXPECT_EQ(changes(aged, {}, "2s", {}), "ms=2000 ");
+    EXPECT_EQ(changes(sized, {}, "2KB", {}), "topic.bytes=2000 bytes= ");
+    EXPECT_EQ(changes(aged, "2s", {}, {}), "max.bytes= topic.bytes= bytes= ms=2000 ");
+    EXPECT_EQ(changes(aged, "2KB", {}, {}), "max.bytes= max.ms= topic.bytes=2000 bytes= ms= ");
+    EXPECT_EQ(changes(sized, "size", {}, "5KB"), "max.bytes=5000 max.ms= ms= ");
+    EXPECT_EQ(changes(aged, "none", {}, {}), "max.bytes= max.ms= topic.bytes= bytes= ms= ");
+}
+
 TEST(StreamPolicy, ReadsRatesAndAmounts) {
     PolicyWords words;
     words.scaling = "events";

@@ -209,7 +209,8 @@ TEST_F(Topics, RetentionSettingsAndThePolicyFollowEachOther) {
     change({{"retention.ms", "0"}});
     EXPECT_EQ(policy(), (stream::RetentionPolicy{By::kTime, 1}));
     cluster_.update(config(name_, 4, pb::RetentionPolicy::SIZE, 1001, 5000));
-    EXPECT_EQ(settings(), (TopicSettings{{"retention.bytes", "251"}}));
+    EXPECT_EQ(settings(),
+              (TopicSettings{{"millrace.retention.topic.bytes", "1001"}, {"millrace.retention.max.bytes", "5000"}}));
     change({{"segment.ms", "5"}});
     EXPECT_EQ(policy(), (stream::RetentionPolicy{By::kSize, 1001, 5000}));
     cluster_.update(config(name_, 4, pb::RetentionPolicy::TIME, 7000));
@@ -237,26 +238,6 @@ TEST_F(Topics, ApplyBothRetentionSettings) {
         round();
     }
     EXPECT_EQ(segment(name_, id).start, 10'010);
-}
-
-TEST_F(Topics, KeepWhatEitherRuleKeepsUntilTheLimitIsSetAgain) {
-    const records::Topic topic = make(2);
-    const std::int64_t quiet = topic.partitions(0).first_segment();
-    const std::int64_t busy = topic.partitions(1).first_segment();
-    cluster_.update(config(name_, 2, pb::RetentionPolicy::SIZE, 2000));
-    write(name_, quiet, 100);
-    round();
-    for (int step = 0; step < 50; ++step) {
-        write(name_, busy, 100);
-        round();
-    }
-    change({{"segment.ms", "5"}});
-    round();
-    EXPECT_EQ(segment(name_, busy).start, 3000);
-    change({{"retention.bytes", "1000"}});
-    round();
-    EXPECT_EQ(segment(name_, busy).start, 4000);
-    EXPECT_EQ(segment(name_, quiet).start, 0);
 }
 
 TEST_F(Topics, AgeByElapsedTimeWhateverTheWallClockShows) {

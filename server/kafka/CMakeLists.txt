@@ -15,4 +15,4 @@ millrace_test(kafka_port SOURCES access_test.cc admin_test.cc faults_test.cc gro
   USES kafka_port_testing LABELS sim SECOND *KafkaTransactions.ACrash* *KafkaTransactions.ManyPartitions*
     *KafkaGroups.AListThatExceeds*)
 millrace_test(kafka_estate SOURCES estate_test.cc USES kafka_port_testing LABELS sim)
-millrace_test(mixed_features SOURCES mixed_features_test.cc USES kafka_port_testing LABELS sim)
+millrace_test(mixed_features SOURCES deletions_test.cc mixed_features_test.cc USES kafka_port_testing LABELS sim)

@@ -5,20 +5,16 @@
 // its ports. A plain list says which records must stay, and which must go. A queue in key order is one reader.
 #include <map>
 #include <set>
-#include <thread>
 
-#include "client/client_core.h"
-#include "client/reader/consumer.h"
-#include "client/reader/reader_core.h"
 #include "common/model/topic.h"
-#include "common/runtime/crossing.h"
+#include "common/model/topic_limits.h"
 #include "controller/service/protocol.h"
 #include "proto/controller/methods.h"
 #include "proto/controller/topic_calls.h"
 #include "proto/records/topic_calls.pb.h"
 #include "server/kafka/testing/rig/sharer.h"
+#include "server/kafka/testing/rig/stream_client.h"
 #include "server/kafka/testing/transactor.h"
-#include "tests/sim/rpc/sim_rpc.h"
 #include "tests/sim/seeded_test.h"
 
 namespace millrace::kafka::testing {
@@ -31,7 +27,9 @@ protected:
         store_options_.journal.file_bytes = 4 << 20;
     }
 
-    void run() {
+    // The seeds that once found a fault keep their steps without `has_all_cuts`.
+    void run(bool has_all_cuts) {
+        subscribes_ = has_all_cuts && random_.one_in(3);
         begin();
         std::vector<std::function<void()>> mix{4, [this] { write(nullptr); }};
         const auto draw = [&](std::uint64_t weight_max, const std::function<void()>& step) {
@@ -49,6 +47,14 @@ protected:
         draw(1, [this] { restart(); });
         draw(3, [this] { pass(65s); });
         draw(12, [this] { work(workers_[below(workers_.size())], false); });
+        if (has_all_cuts) {
+            const auto some = [this](std::int64_t low) { return random_.one_in(4) ? -1 : low + below(20 * low); };
+            draw(2, [this, some] { set_limit(kWholeSizeSetting, whole_size_, some(2000)); });
+            draw(1, [this, some] { set_limit(kMaxSizeSetting, max_size_, some(4000)); });
+            draw(1, [this, some] { set_limit(kMaxAgeSetting, max_age_ms_, some(40'000)); });
+            draw(3, [this] { truncate_at_position(); });
+            draw(1, [this] { truncate_at_tail(); });
+        }
         for (int step = 0; step < 70 && !HasFailure(); ++step) {
             mix[below(mix.size())]();
             pass(5ms);
@@ -120,7 +126,8 @@ private:
         const Named terms{{"millrace.share.order", "key"},
                           {"share.isolation.level", "read_committed"},
                           {"share.record.lock.duration.ms", "3600000"},
-                          {"share.delivery.count.limit", "1000"}};
+                          {"share.delivery.count.limit", "1000"},
+                          {"millrace.share.subscriber", subscribes_ ? "true" : "false"}};
         ASSERT_TRUE(call_controller(group_call(GroupCall::CREATE_SHARE, terms)).ok());
         for (const char* name : {"ann", "bob"}) workers_.push_back({name, look_up(*client_, "t").topic_id});
         for (const char* id : {"a", "b", "c"}) {
@@ -247,6 +254,7 @@ private:
     void set_limit(const std::string& name, std::int64_t& limit, std::int64_t value) {
         ASSERT_EQ(set(name, std::to_string(value)), Code::kNone);
         limit = value;
+        if (name == kPartitionSizeSetting && value < 0) whole_size_ = -1;
     }
     void set_policy(const std::string& policy) {
         const Code code = set("cleanup.policy", policy);
@@ -267,6 +275,33 @@ private:
             if (one.partition == first_kept.partition && one.offset < first_kept.offset)
                 one.may_go = one.must_go = true;
         }
+    }
+
+    // Only the records that a reader has got may go, and a reader that goes on from there misses none.
+    void truncate_at_position() {
+        if (!deletes_) return;
+        StreamClient client{world_, client_node_};
+        const StreamClient::Read read = client.read({}, static_cast<std::size_t>(below(list_.size() + 1)));
+        const Result<void> done = client.truncate(read.position);
+        note("truncation at " + read.position.to_string() + (done ? "" : ": " + done.error().detail()));
+        // Retention may have passed the position meanwhile.
+        EXPECT_TRUE(done.ok() || done.error().is(ErrorCode::kFailedPrecondition) ||
+                    done.error().is(ErrorCode::kTruncated))
+            << done.error().to_string();
+        for (const std::string& payload : read.payloads) list_.at(std::stoul(payload)).may_go = true;
+        consume();
+    }
+    void truncate_at_tail() {
+        if (!deletes_) return;
+        note("truncation at the tail");
+        const Result<bool> done = StreamClient{world_, client_node_}.truncate_to_tail();
+        std::set<std::int32_t> held;
+        for (Entry& one : list_) {
+            if (one.fate == Fate::kOpen) held.insert(one.partition);
+            if (!held.contains(one.partition)) one.may_go = one.must_go = true;
+        }
+        EXPECT_TRUE(done.ok() || (!held.empty() && done.error().detail().find("open transaction") != std::string::npos))
+            << done.error().to_string();
     }
 
     void erase() {
@@ -313,10 +348,18 @@ private:
         std::map<std::int32_t, std::int64_t> later_bytes;
         std::set<std::string> later_keys;
         for (auto one = list_.rbegin(); one != list_.rend(); ++one) {
-            const bool is_old = age_ms_ >= 0 && now_ms() - one->sent_ms >= age_ms_;
+            const auto is_older = [&](std::int64_t limit) { return limit >= 0 && now_ms() - one->sent_ms >= limit; };
             // The ends of transactions with earlier records count too.
-            const bool is_excess = size_ >= 0 && later_bytes[one->partition] + 400 >= size_;
-            one->may_go |= (deletes_ && (is_old || is_excess)) || (compacts_ && later_keys.contains(one->key));
+            const std::int64_t later = later_bytes[one->partition] + 400;
+            const auto exceeds = [](std::int64_t bytes, std::int64_t limit) { return limit >= 0 && bytes >= limit; };
+            // No partition shrinks below its share, except that "at most" takes finished records first.
+            const bool is_finished = !subscribes_ || one->is_accepted;
+            const bool is_due = is_older(age_ms_) || exceeds(later, size_) ||
+                                exceeds(later * partitions_, whole_size_) ||
+                                (subscribes_ && exceeds(std::ssize(list_) * kStoredBytesMax, max_size_));
+            const bool is_forced = is_older(max_age_ms_) || exceeds(later * partitions_, max_size_);
+            one->may_go |=
+                (deletes_ && ((is_due && is_finished) || is_forced)) || (compacts_ && later_keys.contains(one->key));
             later_bytes[one->partition] += kStoredBytesMax;
             if (one->fate == Fate::kCommitted) later_keys.insert(one->key);
         }
@@ -356,35 +399,16 @@ private:
         return seen;
     }
     std::multiset<std::size_t> read_stream() {
-        const Runtime runtime = client_node_.runtime();
-        sim::SimRpc rpc{world_, client_node_};
-        client::ClientCore core{runtime,
-                                {runtime.executor, std::this_thread::get_id()},
-                                rpc,
-                                {{"server", 9090}},
-                                {.connect = 10s, .retry = 0s}};
+        const StreamClient::Read read = StreamClient{world_, client_node_}.read();
+        for (const Error& error : read.errors) ADD_FAILURE() << error.to_string();
         std::multiset<std::size_t> seen;
         std::map<std::string, std::size_t> newest;  // by key
-        const auto read = [&]() -> Task<Result<void>> {
-            MR_CO_TRY(const auto reader, co_await client::ReaderCore::open(core, {"kafka", "t"}, {}));
-            client::Consumer consumer{reader->handover(), reader->start_position(), [reader] { reader->resume(); }};
-            Result<void> outcome = ok();
-            for (const auto until = runtime.clock.now() + 5s; outcome && runtime.clock.now() < until;) {
-                const auto next = consumer.poll();
-                if (!next) co_await reader->wait_arrived(until);
-                if (next && !*next) outcome = next->error();
-                if (!next || !*next) continue;
-                const std::size_t place = *seen.insert(std::stoul(std::string{as_text((*next)->event.payload)}));
-                // A transaction's records come at its commit.
-                if (const Entry& one = list_.at(place); !one.is_transactional)
-                    EXPECT_LE(std::exchange(newest[one.key], place), place) << one.key << " at " << one.offset;
-            }
-            co_await reader->stop();
-            co_return outcome;
-        };
-        const Result<void> done = world_.run([&] { return on(runtime.executor, read); });
-        world_.run([&] { return core.close(); });
-        EXPECT_TRUE(done.ok()) << done.error().to_string();
+        for (const std::string& payload : read.payloads) {
+            const std::size_t place = *seen.insert(std::stoul(payload));
+            // A transaction's records come at its commit.
+            if (const Entry& one = list_.at(place); !one.is_transactional)
+                EXPECT_LE(std::exchange(newest[one.key], place), place) << one.key << " at " << one.offset;
+        }
         check("a stream reader", seen);
         return seen;
     }
@@ -434,6 +458,9 @@ private:
         for (Sender& sender : senders_) end(sender);
         pass(65s);
         set_limit("retention.ms", age_ms_, -1);
+        set_limit(kWholeSizeSetting, whole_size_, -1);
+        set_limit(kMaxSizeSetting, max_size_, -1);
+        set_limit(kMaxAgeSetting, max_age_ms_, -1);
         set_limit("retention.bytes", size_, -1);
         erase();
         restart();
@@ -458,9 +485,17 @@ private:
     bool deletes_ = true;
     std::int64_t age_ms_ = -1;
     std::int64_t size_ = -1;
+    std::int64_t whole_size_ = -1;
+    std::int64_t max_age_ms_ = -1;
+    std::int64_t max_size_ = -1;
+    bool subscribes_ = false;
 };
 
-TEST_P(MixedFeatures, LoseOnlyWhatTheUserHasGivenUp) { run(); }
+TEST_P(MixedFeatures, LoseOnlyWhatTheUserHasGivenUp) { run(true); }
+
+class EarlierMix : public MixedFeatures {};
+
+TEST_P(EarlierMix, LoseOnlyWhatTheUserHasGivenUp) { run(false); }
 
 class LongOverlaps : public MixedFeatures {};
 
@@ -469,10 +504,10 @@ TEST_P(LongOverlaps, LetATopicSplitAndGrow) { grow_under_long_overlaps(); }
 INSTANTIATE_TEST_SUITE_P(Seeds, LongOverlaps, sim::seeds(2), sim::seed_name);
 INSTANTIATE_TEST_SUITE_P(Seeds, MixedFeatures, sim::seeds(12), sim::seed_name);
 // These delete records before a commit whose first batches are cleaned.
-INSTANTIATE_TEST_SUITE_P(Overhangs, MixedFeatures, ::testing::Values(std::uint64_t{10126}, std::uint64_t{10333}),
+INSTANTIATE_TEST_SUITE_P(Overhangs, EarlierMix, ::testing::Values(std::uint64_t{10126}, std::uint64_t{10333}),
                          sim::seed_name);
 // These cut a segment whose predecessor keeps records, after a growth, or a transaction during a scale.
-INSTANTIATE_TEST_SUITE_P(BeyondTheHead, MixedFeatures,
+INSTANTIATE_TEST_SUITE_P(BeyondTheHead, EarlierMix,
                          ::testing::Values(std::uint64_t{53}, std::uint64_t{151}, std::uint64_t{727}), sim::seed_name);
 
 }  // namespace

@@ -8,6 +8,8 @@
 #include <map>
 #include <set>
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "common/runtime/executor.h"
 #include "common/runtime/signal.h"
@@ -49,7 +51,8 @@ public:
 
     Task<Result<void>> create(std::string segment, CreateOptions options, Deadline) override {
         return act("create " + segment, [this, segment, options] {
-            segments.try_emplace(segment, Segment{.options = options});
+            if (segments.try_emplace(segment, Segment{.options = options}).second && options.partition)
+                partitions_[{options.partition->topic_id, options.partition->index}].push_back(segment);
             return ok();
         });
     }
@@ -73,7 +76,8 @@ public:
     }
     Task<Result<void>> remove(std::string segment, Deadline, wire::CreationTicket = {}) override {
         return act("remove " + segment, [this, segment] {
-            segments.erase(segment);
+            if (const auto gone = segments.extract(segment); gone && gone.mapped().options.partition)
+                removed_[segment] = {.options = {}, .start = gone.mapped().length, .length = gone.mapped().length};
             return ok();
         });
     }
@@ -87,20 +91,37 @@ public:
         });
     }
 
-    // Each byte of a partition's first segment is a record of unknown age. Later segments have no offsets, so tests of
-    // scaled partitions get only cuts by position.
+    // Each byte of a partition is a record of unknown age. Its segments take their offsets in the order of creation.
     Task<Result<std::int64_t>> query_partition(std::string segment, wire::PartitionQuery query,
                                                Deadline deadline) override {
         using enum wire::PartitionQuery::Kind;
+        constexpr std::int64_t kAll = wire::PartitionQuery::kAll;
         if (query.kind >= kHold) co_return 0;
-        MR_CO_TRY(const std::int64_t end, co_await length(segment, deadline));
-        if (!segment.ends_with("#epoch.0") || query.kind == kStoredBefore || query.kind == kStampedBefore) co_return 0;
-        const std::int64_t start = segments.at(segment).start;
-        if (query.kind == kCut || query.kind == kDelete)
-            MR_CO_TRY_VOID(co_await truncate(segment, query.number, deadline));
+        MR_CO_TRY_VOID(co_await length(segment, deadline));
+        if (query.kind == kStoredBefore || query.kind == kStampedBefore) co_return 0;
+        const Segment asked = segments.at(segment);
+        const PartitionSpec spec = asked.options.partition.value();
+        std::vector<std::string> names = partitions_[{spec.topic_id, spec.index}];
+        if (std::ranges::count(names, segment) == 0) names = {segment};
+        std::int64_t start = spec.first_offset;
+        std::int64_t end = start;
+        std::int64_t base = 0;  // the offset of the asked segment's first byte
+        for (const std::string& name : names) {
+            const Segment one = segments.contains(name) ? segments.at(name) : removed_[name];
+            if (name == segment) base = end;
+            if (start == end) start += one.start;
+            const std::int64_t position = std::min(query.number - std::exchange(end, end + one.length), one.length);
+            if ((query.kind == kCut || query.kind == kDelete) && position > one.start)
+                MR_CO_TRY_VOID(co_await truncate(name, position, deadline));
+        }
         if (query.kind == kStable || query.kind == kEnd) co_return end;
         if (query.kind == kBytes) co_return end - std::clamp(query.number, start, end);
-        co_return std::max(start, std::min(query.kind == kLeavingBytes ? end - query.number : query.number, end));
+        if (query.kind == kLeavingBytes) co_return std::max(start, end - query.number);
+        if (query.kind == kFirstKept)
+            co_return query.number >= asked.length ? kAll : base + std::max(query.number, asked.start);
+        if (query.kind != kPositionOf) co_return std::clamp(query.number, start, end);
+        if (asked.sealed && query.number >= base + asked.length) co_return kAll;
+        co_return std::clamp(query.number - base, asked.start, asked.length);
     }
 
     Task<Result<std::int64_t>> length(std::string segment, Deadline) override {
@@ -145,6 +166,9 @@ private:
         if (outcome == Outcome::kDoneUnheard) co_return lost;
         co_return result;
     }
+
+    std::map<std::pair<std::uint64_t, std::int32_t>, std::vector<std::string>> partitions_;  // by topic and index
+    std::map<std::string, Segment> removed_;                                                 // of partitions
 };
 
 }  // namespace millrace::controller::segments

@@ -1,0 +1,235 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// A topic's limits: how calls change them, how they come from the old form, and what a round of retention does then.
+#include "controller/store/topic_limits.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "controller/testing/audit.h"
+#include "controller/testing/partitions.h"
+#include "controller/testing/retention_rounds.h"
+
+namespace millrace::controller {
+namespace {
+
+class Limits : public RetentionRounds {
+protected:
+    using Policy = stream::RetentionPolicy;
+    using Sizes = std::vector<std::int64_t>;
+    static constexpr auto kTime = pb::RetentionPolicy::TIME;
+    static constexpr auto kSize = pb::RetentionPolicy::SIZE;
+
+    void TearDown() override { EXPECT_THAT(audit(cluster_), testing::IsEmpty()); }
+
+    void make(int partitions, const TopicSettings& settings = {}) {
+        cluster_.ask(&service::Service::create_topic, topic_request("t", settings, partitions));
+    }
+    Result<records::Topic> change(const TopicSettings& settings, bool replaces = false) {
+        records::TopicRequest request = topic_request("t", settings);
+        request.set_replace_settings(replaces);
+        return cluster_.call(&service::Service::change_topic, request);
+    }
+    void set_policy(pb::RetentionPolicy::RetentionPolicyType type, std::int64_t least, std::int64_t most = 0) {
+        const int segments = cluster_.record(name_)->config().min_segments();
+        EXPECT_EQ(cluster_.update(config(name_, segments, type, least, most)), pb::UpdateStreamStatus::SUCCESS);
+    }
+    TopicSettings settings() {
+        return settings_in(cluster_.ask(&service::Service::describe_topic, topic_request("t")));
+    }
+    std::optional<Policy> policy() { return store::retention_policy(cluster_.record(name_)->config()); }
+    void write_each(const Sizes& bytes) {
+        const std::vector<stream::Segment> segments = current_segments(cluster_, name_);
+        for (std::size_t index = 0; index < bytes.size(); ++index) write(name_, segments[index].id.value, bytes[index]);
+    }
+    Sizes kept_after_rounds() {
+        for (int count = 0; count < 3; ++count) round();
+        Sizes kept;
+        for (const stream::Segment& one : current_segments(cluster_, name_))
+            kept.push_back(segment(name_, one.id.value).length - segment(name_, one.id.value).start);
+        return kept;
+    }
+
+    const StreamName name_{"s", "t"};
+};
+
+TEST_F(Limits, ARaisedSizeDeletesNothing) {
+    make(4);
+    set_policy(kSize, 4000);
+    EXPECT_EQ(settings(), (TopicSettings{{kWholeSizeSetting, "4000"}}));
+    write_each({3000});
+    EXPECT_EQ(kept_after_rounds(), (Sizes{3000, 0, 0, 0}));
+    set_policy(kSize, 8000);
+    write_each({6000, 1000, 100});
+    EXPECT_EQ(kept_after_rounds(), (Sizes{6900, 1000, 100, 0}));
+    change({{kWholeSizeSetting, "16000"}}).value();
+    EXPECT_EQ(kept_after_rounds(), (Sizes{6900, 1000, 100, 0}));
+}
+
+TEST_F(Limits, EachChangesOnlyItself) {
+    make(2, {{kAgeSetting, "7000"}, {kPartitionSizeSetting, "500"}});
+    set_policy(kTime, 7000, 30'000);
+    change({{kPartitionSizeSetting, "600"}, {kMaxSizeSetting, "9000"}, {kWholeSizeSetting, "1000"}}).value();
+    TopicSettings wanted{{kAgeSetting, "7000"},
+                         {kPartitionSizeSetting, "600"},
+                         {kWholeSizeSetting, "1000"},
+                         {kMaxAgeSetting, "30000"},
+                         {kMaxSizeSetting, "9000"}};
+    EXPECT_EQ(settings(), wanted);
+    EXPECT_EQ(policy(), (Policy{Policy::By::kTime, 7000, 30'000}));
+    change({{"cleanup.policy", "compact"}}).value();
+    EXPECT_EQ(policy(), std::nullopt);
+    change({{kAgeSetting, "7000"}, {kPartitionSizeSetting, "600"}}, true).value();
+    cluster_.ask(&service::Service::partition_topic, partition_request("t", 3));
+    EXPECT_EQ(settings(), wanted);
+
+    change({{kPartitionSizeSetting, "-1"}}).value();
+    wanted.erase(kWholeSizeSetting);
+    wanted[kPartitionSizeSetting] = "-1";
+    EXPECT_EQ(settings(), wanted);
+    EXPECT_EQ(cluster_.update(Cluster::config(name_, 3)), pb::UpdateStreamStatus::SUCCESS);
+    EXPECT_EQ(settings(), TopicSettings{});
+}
+
+TEST_F(Limits, ALiftedOneDoesNotReturnToItsDefault) {
+    records::TopicRequest request = topic_request("t", {{kPartitionSizeSetting, "50"}}, 2);
+    request.mutable_defaults()->Swap(request.mutable_settings());
+    cluster_.ask(&service::Service::create_topic, request);
+    set_policy(kSize, 4000);
+    change({{kPartitionSizeSetting, "-1"}, {"segment.ms", "5"}}, true).value();
+    EXPECT_EQ(limits_in(settings()), TopicLimits{.topic_bytes = 4000});
+}
+
+TEST_F(Limits, HaveTheOldFormBelowLevelSix) {
+    cluster_.level = 5;
+    make(2, {{kPartitionSizeSetting, "500"}});
+    write_each({900, 100});
+    EXPECT_EQ(kept_after_rounds(), (Sizes{500, 100}));
+    EXPECT_THAT(change({{kWholeSizeSetting, "700"}}).error().detail(), testing::HasSubstr("finish-upgrade"));
+    set_policy(kSize, 801, 5000);
+    const records::StreamRecord stored = cluster_.record(name_).value();
+    EXPECT_FALSE(stored.topic().has_limits() || stored.topic().sizes_by_offset());
+    EXPECT_EQ(store::settings_of(stored.topic()), (TopicSettings{{kPartitionSizeSetting, "401"}}));
+    change({{"segment.ms", "5"}}).value();
+    cluster_.ask(&service::Service::partition_topic, partition_request("t", 3));
+    EXPECT_EQ(store::settings_of(cluster_.record(name_)->topic()).at(kPartitionSizeSetting), "267");
+    EXPECT_EQ(limits_in(settings()), (TopicLimits{.topic_bytes = 801, .max_bytes = 5000}));
+}
+
+TEST_F(Limits, AnOldSizeWaitsForTheUpgradeAndThenKeepsWhatIsStored) {
+    cluster_.level = 5;
+    make(2);
+    set_policy(kSize, 1000, 5000);
+    write_each({3000, 100});
+    EXPECT_EQ(kept_after_rounds(), (Sizes{3000, 100}));
+    EXPECT_THAT(cluster_.retention().trouble(), testing::HasSubstr("s/t"));
+    cluster_.level = 6;
+    EXPECT_EQ(kept_after_rounds(), (Sizes{3000, 100}));
+    EXPECT_EQ(cluster_.retention().trouble(), "");
+    EXPECT_EQ(settings(), (TopicSettings{{kWholeSizeSetting, "3100"}, {kMaxSizeSetting, "5000"}}));
+    write_each({500});
+    EXPECT_EQ(kept_after_rounds(), (Sizes{3000, 100}));
+}
+
+TEST_F(Limits, ASizeThatIsSetAgainDoesNotRise) {
+    cluster_.level = 5;
+    make(1);
+    set_policy(kSize, 1000);
+    write_each({3000});
+    cluster_.level = 6;
+    change({{kWholeSizeSetting, "1000"}}).value();
+    EXPECT_EQ(kept_after_rounds(), Sizes{1000});
+}
+
+TEST(OldLimits, BecomeIndependentOnes) {
+    using Carried = std::vector<std::string>;
+    struct Old {
+        std::uint32_t type = 0;  // 1 by time, 2 by size
+        std::int64_t least = 0;
+        std::int64_t most = 0;
+        TopicSettings settings;
+    };
+    const auto check = [](const Old& old, bool has_flags, const TopicLimits& wanted, const Carried& carried) {
+        records::StreamRecord record;
+        record.mutable_config()->set_min_segments(2);
+        record.mutable_config()->set_retention_type(old.type);
+        record.mutable_config()->set_retention_param(old.least);
+        record.mutable_config()->set_retention_max(old.most);
+        records::TopicRecord& topic = *record.mutable_topic();
+        topic.set_ages_by_offset(has_flags);
+        topic.set_sizes_by_offset(has_flags);
+        for (const auto& [name, value] : old.settings) {
+            topic.add_settings()->set_name(name);
+            topic.mutable_settings()->rbegin()->set_value(value);
+        }
+        const TopicSettings stored = store::settings_of(topic);
+        store::convert_limits(record);
+        EXPECT_EQ(limits_in(store::present_settings(record)), wanted);
+        EXPECT_THAT(topic.limits().carried_over(), testing::UnorderedElementsAreArray(carried));
+        EXPECT_TRUE(store::finish_limits(record, false).ok());
+        EXPECT_EQ(store::settings_of(topic), stored);
+    };
+    const TopicSettings both{{kAgeSetting, "7"}, {kPartitionSizeSetting, "50"}};
+    const TopicSettings share{{kPartitionSizeSetting, "50"}};
+    check({1, 7, 0, both}, true, {.age_ms = 7, .partition_bytes = 50}, {});
+    check({1, 7, 0, both}, false, {.age_ms = 7, .topic_bytes = 100}, {kAgeSetting, kWholeSizeSetting});
+    check({1, 7, 9, both}, true, {.age_ms = 7, .partition_bytes = 50, .max_age_ms = 9}, {kMaxAgeSetting});
+    check({1, 0, 7, both}, true, {.partition_bytes = 50, .max_age_ms = 7}, {});
+    check({2, 100, 300, share}, true, {.partition_bytes = 50, .max_bytes = 300}, {kMaxSizeSetting});
+    check({2, 99, 0, share}, false, {.topic_bytes = 99}, {kWholeSizeSetting});
+    check({2, 0, 99, share}, false, {.max_bytes = 99}, {kMaxSizeSetting});
+    check({2, 99, 10, share}, false, {.topic_bytes = 99, .max_bytes = 99}, {kWholeSizeSetting, kMaxSizeSetting});
+    check({0, 0, 0, share}, false, {.topic_bytes = 100}, {kWholeSizeSetting});
+}
+
+TEST_F(Limits, OfACopyAreThoseOfItsSource) {
+    records::TopicRequest mirrored = topic_request("t", {{kPartitionSizeSetting, "50"}}, 4);
+    mirrored.set_copy_of("t");
+    mirrored.set_size_rule(records::SIZE_OF_TOPIC);
+    cluster_.ask(&service::Service::create_topic, mirrored);
+    EXPECT_EQ(settings(), (TopicSettings{{kWholeSizeSetting, "200"}}));
+    EXPECT_THAT(change({{kPartitionSizeSetting, "-1"}}).error().detail(), testing::HasSubstr("mirror's copy"));
+    EXPECT_THAT(change({{kAgeSetting, "5"}}, true).error().detail(), testing::HasSubstr("mirror's copy"));
+    mirrored.set_size_rule(records::SIZE_OF_PARTITION);
+    mirrored.set_replace_settings(true);
+    cluster_.ask(&service::Service::change_topic, mirrored);
+    EXPECT_EQ(settings(), (TopicSettings{{kPartitionSizeSetting, "50"}}));
+}
+
+class GivenQueues final : public retention::TopicFacts {
+public:
+    using TopicFacts::TopicFacts;
+    Task<Result<records::KafkaGroups>> find_queues(std::string, std::uint64_t) override { co_return queues; }
+
+    Result<records::KafkaGroups> queues = Error{ErrorCode::kUnavailable, "a container is away"};
+};
+
+TEST_F(Limits, OnlyAtMostDeletesWhileTheQueuesAreUnknown) {
+    GivenQueues facts{cluster_.segments, cluster_.node().runtime().clock};
+    cluster_.retention().ask_through(facts);
+    make(1, {{kPartitionSizeSetting, "100"}, {kMaxSizeSetting, "700"}});
+    write_each({1000});
+    EXPECT_EQ(kept_after_rounds(), Sizes{700});
+    facts.queues = records::KafkaGroups{};
+    facts.queues->add_groups()->add_topics()->add_partitions()->set_offset(600);
+    EXPECT_EQ(kept_after_rounds(), Sizes{400});
+    facts.queues = records::KafkaGroups{};
+    EXPECT_EQ(kept_after_rounds(), Sizes{100});
+}
+
+TEST_F(Limits, TheTailTravelsAsOffsets) {
+    make(1);
+    write_each({100});
+    records::TopicRequest request = topic_request("t");
+    request.mutable_cut()->set_is_tail(true);
+    request.mutable_cut()->add_segments(current_segments(cluster_, name_)[0].id.value);
+    request.mutable_cut()->add_positions(100);
+    request.add_starts()->set_offset(
+        cluster_.ask(&service::Service::describe_topic, request).partitions(0).stable_offset());
+    write_each({40});
+    cluster_.ask(&service::Service::truncate_topic, request);
+    EXPECT_EQ(kept_after_rounds(), Sizes{40});
+}
+
+}  // namespace
+}  // namespace millrace::controller
