@@ -47,7 +47,7 @@ std::optional<records::KafkaGroupsRequest::Action> ticket_action(const records::
     using Request = records::KafkaGroupsRequest;
     const Request::Action action = request.action();
     if (action == Request::ABORT_TRANSACTION) return Request::TRANSACTION_TICKET;
-    if (action == Request::RESET || action == Request::DELETE || action == Request::COPY ||
+    if (action == Request::RESET || action == Request::DELETE || action == Request::COPY || action == Request::RETRY ||
         action == Request::CREATE_SHARE || (action == Request::CONFIGURE && !request.only_checks()))
         return Request::TICKET;
     return std::nullopt;

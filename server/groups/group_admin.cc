@@ -10,8 +10,8 @@
 #include "common/runtime/at_once.h"
 #include "common/runtime/mutant.h"
 #include "common/telemetry/audit.h"
-#include "proto/controller/identities.h"
 #include "proto/controller/kafka_groups.h"
+#include "proto/controller/ticket.h"
 #include "server/frontend/kafka_pages.h"
 
 namespace millrace::kafka::group_service {
@@ -249,10 +249,33 @@ GroupAdmin::Answer GroupAdmin::issue_ticket(const Caller& caller, Request reques
         const std::string resource = group_resource(request.scope(), request.group());
         MR_CO_TRY_VOID(need_for_group_call(caller, shared_.options.to_use_groups, resource));
     }
+    co_return co_await ask_for_ticket(std::move(request));
+}
+
+GroupAdmin::Answer GroupAdmin::ask_for_ticket(Request request) {
     if (shared_.loops.empty() || MR_MUTANT("groups.no_tickets") ||
         !allows(shared_.loops.front()->shard.commons().options.level(), feature::kTickets))
         co_return records::KafkaGroups{};
     co_return co_await ask_owner(std::move(request));
+}
+
+// Kafka's clients have no tickets, but this node's own request to the coordinator can be late too.
+GroupAdmin::Answer GroupAdmin::change_at_owner(Request request) {
+    if (proto::ticket_of(request) != 0) co_return co_await ask_owner(std::move(request));
+    constexpr int kTicketsMax = 16;
+    Request for_ticket;
+    for_ticket.set_action(Request::TICKET);
+    for_ticket.set_scope(request.scope());
+    for_ticket.set_group(request.group());
+    for (int tickets = 0; tickets < kTicketsMax; ++tickets) {
+        MR_CO_TRY(const records::KafkaGroups issued, co_await ask_for_ticket(for_ticket));
+        Request dated = request;
+        proto::set_ticket(dated, proto::ticket_of(issued));
+        Result<records::KafkaGroups> reply = co_await ask_owner(std::move(dated));
+        if (reply || !proto::fate_of_ticket(reply.error())) co_return reply;
+        if (reply.error().fate() == Fate::kUnknown) break;
+    }
+    co_return Error{ErrorCode::kUnavailable, "the group keeps changing, or its coordinator has moved", Fate::kUnknown};
 }
 
 Task<Result<void>> GroupAdmin::locate(Request& request) {
@@ -374,6 +397,7 @@ GroupAdmin::Answer GroupAdmin::serve_group(const Caller& caller, Request request
     }
     if (action == Request::RETRY) {
         if (group.nonce() == 0) co_return Error{ErrorCode::kFailedPrecondition, "only a share group has dead records"};
+        if (proto::ticket_of(request) != 0) MR_CO_TRY_VOID(co_await ask_owner(request));
         co_return co_await audit::change(entry, retry_dead_records(std::move(request), std::move(topics)));
     }
     // The coordinator refuses a group with members, whose work must not pause for that.
@@ -384,7 +408,7 @@ GroupAdmin::Answer GroupAdmin::serve_group(const Caller& caller, Request request
     request.set_owner(may_manage(caller, {request.scope(), request.group()}, "", {}) ? ""
                                                                                      : owner_name(shared_, caller));
     Result<records::KafkaGroups> answer =
-        co_await (changes ? audit::change(entry, ask_owner(request)) : ask_owner(request));
+        co_await (changes ? audit::change(entry, change_at_owner(request)) : ask_owner(request));
     if (!answer && suspends) (void)co_await refresh_queues(request.scope(), request.group());
     MR_CO_TRY(records::KafkaGroups reply, std::move(answer));
     if (group.nonce() == 0 && action != Request::CREATE_SHARE) co_return reply;

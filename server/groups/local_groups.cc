@@ -421,14 +421,20 @@ Task<Result<records::KafkaGroups>> LocalGroups::answer(GroupsRequest request) {
         request.action() == GroupsRequest::RETRY_QUEUES)
         co_return co_await queues_->describe(std::move(request));
     if (request.action() == GroupsRequest::FIND_OLD_KEYS) co_return co_await queues_->find_old_keys(std::move(request));
-    if (request.action() == GroupsRequest::RETRY)
-        co_return Error{ErrorCode::kInvalidArgument, "no node forwards RETRY"};
     std::set<Orphan> orphans;
     records::KafkaGroups reply;
     if (request.action() == GroupsRequest::LIST) co_return co_await list(request.scope(), kLagLimit, orphans);
     if (request.action() == GroupsRequest::COPY) co_return co_await store_copied(std::move(request));
     const groups::GroupKey key{request.scope(), request.group()};
-    Once once{proto::ticket_of(request), request.action() == GroupsRequest::CONFIGURE};
+    const bool retries = request.action() == GroupsRequest::RETRY;
+    Once once{proto::ticket_of(request), retries || request.action() == GroupsRequest::CONFIGURE};
+    if (retries) {
+        // This only spends the ticket. The caller then asks the queues, so the coordinator never learns the outcome.
+        const auto spend = [](groups::Group&, const groups::Context&) { return Code::kNone; };
+        MR_CO_TRY_VOID(co_await run(key, RequestKind::kOther, spend, &once));
+        if (once.is_repeat) co_return proto::outdated_ticket(Fate::kUnknown);
+        co_return reply;
+    }
     if (request.action() == GroupsRequest::DELETE) {
         const auto remove = [&once](groups::Group& group, const groups::Context&) {
             return once.is_repeat ? Code::kNone : group.remove();

@@ -72,7 +72,6 @@ Failure LiveQueue::accept(const Result<ShareTerms>& terms) {
     groups::Queue* stored = coordinator_->find_queue(key_);
     // A recovery may have lost the group, or its newest state.
     const bool is_recovered = stored != nullptr && stored->head().recoveries != coordinator_->recoveries();
-    // A paused node may carry out a request long after its caller has given up, so nobody may expect this.
     const auto report_end = [&](const char* cause, std::int64_t next) {
         if (!stored->exists() || view.partition == nullptr) return;
         MR_LOG_WARN("a queue has dropped its progress", {"group", name_.scope + "/" + escaped_group_id(name_.group)},

@@ -50,6 +50,22 @@ TEST(SimLateRequestsRun, ReachesEveryCallThatHasATicket) {
     EXPECT_THAT(never_in(&LateOutcome::delivered, LateRequests::all_kinds()), ::testing::IsEmpty());
 }
 
+// A new action must get a ticket, or a place in this list.
+TEST(KafkaGroupsActions, EachHasATicketOrNeedsNone) {
+    using R = records::KafkaGroupsRequest;
+    // The last two change something; docs/internals/decisions/late-requests.md explains them.
+    const std::set<int> without{R::LIST,           R::DESCRIBE,      R::FIND_TIME, R::LIST_TRANSACTIONS,
+                                R::FIND_UNENDED,   R::TERMS,         R::QUEUES,    R::FIND_ENDS,
+                                R::SUBSCRIBERS,    R::FIND_OLD_KEYS, R::TICKET,    R::TRANSACTION_TICKET,
+                                R::REFRESH_QUEUES, R::RETRY_QUEUES,  R::DROP_SCOPE};
+    const std::set<std::string> with = LateRequests::all_kinds();
+    for (int action = R::Action_MIN; action <= R::Action_MAX; ++action) {
+        if (!R::Action_IsValid(action)) continue;
+        const std::string name = R::Action_Name(static_cast<R::Action>(action));
+        EXPECT_NE(with.contains(name), without.contains(action)) << name;
+    }
+}
+
 void expect_harm(const char* mistake, std::set<std::string> kinds) {
     const sim::ScopedMutant mutant{mistake};
     EXPECT_THAT(never_in(&LateOutcome::harmful, std::move(kinds)), ::testing::IsEmpty());

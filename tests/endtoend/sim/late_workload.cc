@@ -277,6 +277,7 @@ private:
             {2, [this] { return change_kafka_group(Groups::CONFIGURE); }},
             {2, [this] { return change_kafka_group(Groups::DELETE); }, true},
             {1, [this] { return change_kafka_group(Groups::COPY); }},
+            {1, [this] { return change_kafka_group(Groups::RETRY); }},
             {1, [this] { return change_kafka_group(Groups::ABORT_TRANSACTION); }},
             {1, [this] { return call_the_roll(); }},
         };
