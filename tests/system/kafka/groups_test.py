@@ -115,11 +115,10 @@ class StandaloneTest(KafkaCase):
         server = self.kafka_server(*AT_ONCE)
         produce(self.brokers, range(5))
         consume(self.brokers, "g")
-        # The command `scope delete` would delete the group itself.
         self.cli("stream", "delete", "kafka/t.1", "--seal")
         rest = Rest(server.http)
         rest("deleteScope", status=204, scope="kafka")
-        wait_for(lambda: rest("searchKafkaGroups")["total"] == 0, "the group's end", 2 * PATIENCE_S, pause_s=0.5)
+        self.assertEqual(rest("searchKafkaGroups")["total"], 0)
 
     @tiers.second
     def test_the_console_shows_resets_and_deletes_a_group(self):

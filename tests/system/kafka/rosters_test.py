@@ -9,7 +9,7 @@ from confluent_kafka import Consumer
 from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource
 
 from lib import tiers
-from lib.harness import PATIENCE_S, reserve_port, run, wait_for
+from lib.harness import PATIENCE_S, reserve_port, run
 from lib.kafka import NO_DELAY, TOOLS, Program, java, kcat, output_of
 from lib.kafka_clients import ClientCase, Feeder, named, place_of
 from lib.nodes import NUMBERS, needs_zookeeper
@@ -191,10 +191,9 @@ class RostersTest(ClientCase):
         self.create_topic("orders", 1, scope="shop")
         self.cli("group", "create", "shop/mail", "--stream", "shop/orders", "--share")
         self.assertIn(b"mail", self.cli("group", "list"))
-        # The command `scope delete` would delete the group itself.
         self.cli("stream", "delete", "shop/orders", "--seal")
         Rest(server.http)("deleteScope", status=204, scope="shop")
-        wait_for(lambda: b"mail" not in self.cli("group", "list"), "the group's end", pause_s=1)
+        self.assertNotIn(b"mail", self.cli("group", "list"))
 
 
 @tiers.second
