@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/mirror/lost_source.h"
 
+#include <algorithm>
+
 #include "cli/mirror/batch_calls.h"
 #include "cli/mirror/copy_calls.h"
 #include "cli/mirror/finished_copy.h"
@@ -8,6 +10,7 @@
 #include "common/base/text.h"
 #include "common/model/copy.h"
 #include "common/model/offset_gap.h"
+#include "common/model/topic_limits.h"
 #include "common/runtime/at_once.h"
 #include "proto/controller/topic_calls.h"
 #include "proto/records/topic_calls.pb.h"
@@ -35,8 +38,24 @@ Task<Result<std::int64_t>> skip_lost_offsets(BatchCalls& calls, StreamName strea
     co_return found.end;
 }
 
+Task<Result<void>> lift_limits(client::ClientCore& target, records::TopicRequest request, const records::Topic& topic) {
+    // A copy takes new limits only from a mirror, which this field shows.
+    request.set_size_rule(records::SIZE_OF_PARTITION);
+    request.set_id(topic.id());
+    for (const records::Topic::Setting& setting : topic.settings()) {
+        if (std::ranges::count(kLimitSettings, setting.name()) == 0) continue;
+        records::TopicRequest::Change& change = *request.add_settings();
+        change.set_name(setting.name());
+        change.set_value("-1");
+    }
+    MR_CO_TRY_VOID(
+        co_await target.controller.call(std::string{proto::kChangeTopicMethod}, request.SerializeAsString()));
+    co_return ok();
+}
+
 // Leaves a gap in each partition, and says where the copied records end.
-Task<Result<std::string>> end_topic(const Context& context, BatchCalls& calls, StreamName stream, std::string name) {
+Task<Result<std::string>> end_topic(const Context& context, BatchCalls& calls, StreamName stream, std::string name,
+                                    bool keeps_all) {
     client::ClientCore& target = context.target;
     records::TopicRequest request;
     request.set_scope(stream.scope);
@@ -47,6 +66,7 @@ Task<Result<std::string>> end_topic(const Context& context, BatchCalls& calls, S
     records::Topic topic;
     if (!topic.ParseFromString(reply))
         co_return Error{ErrorCode::kBadRequest, "the controller's description of topic " + name + " is malformed"};
+    if (keeps_all) MR_CO_TRY_VOID(co_await lift_limits(target, request, topic));
     std::vector<std::string> ends(static_cast<std::size_t>(topic.partitions_size()));
     const std::int64_t now_ms = target.runtime.clock.wall_now().time_since_epoch().count();
     const auto end_partition = [&](std::size_t index) -> Task<Result<void>> {
@@ -74,7 +94,7 @@ Task<Result<std::string>> end_of_stream(client::ClientCore& target, StreamName s
 
 }  // namespace
 
-Task<Result<void>> finish_without_source(Context context, Patterns patterns) {
+Task<Result<void>> finish_without_source(Context context, Patterns patterns, bool keeps_all) {
     client::ClientCore& target = context.target;
     MR_CO_TRY(std::vector<StreamName> streams, co_await list_possible_copies(target.controller, patterns));
     bool matched = false;
@@ -97,7 +117,7 @@ Task<Result<void>> finish_without_source(Context context, Patterns patterns) {
         }
         for (const records::CopySkip& skip : copy->skipped()) context.say(describe_skip(copy->topic(), skip));
         Result<std::string> end = std::string{};
-        if (is_topic) end = co_await end_topic(context, calls, stream, copy->topic());
+        if (is_topic) end = co_await end_topic(context, calls, stream, copy->topic(), keeps_all);
         if (!end) co_return end.error();
         MR_CO_TRY_VOID(co_await finish_copy(target.controller, stream, copy->id()));
         if (!is_topic) end = co_await end_of_stream(target, stream);

@@ -9,6 +9,7 @@
 namespace millrace::mirror {
 
 // Makes each matching copy an ordinary stream, and says where it ends. Safe to repeat. kNotFound: no copy matches.
-Task<Result<void>> finish_without_source(Context context, Patterns patterns);
+// With `keeps_all`, topics lose their limits first.
+Task<Result<void>> finish_without_source(Context context, Patterns patterns, bool keeps_all = false);
 
 }  // namespace millrace::mirror
