@@ -4,7 +4,7 @@
 #include "client/streams/segment_questions.h"
 #include "client/streams/topic_calls.h"
 #include "common/model/stored_attributes.h"
-#include "common/model/topic_settings.h"
+#include "common/model/topic_limits.h"
 #include "common/runtime/at_once.h"
 #include "server/rest/routes.h"
 #include "server/rest/segment_times.h"
@@ -73,6 +73,7 @@ Answer describe_topic(Call& call) {
     for (const TopicSetting& setting : topic_settings()) {
         if (takes_effect(setting.name)) defaults[std::string{setting.name}] = setting.initial;
     }
+    for (const char* const limit : kOwnLimitSettings) defaults[limit] = "-1";
     co_return json_reply({{"nodes", std::move(nodes)}, {"defaults", std::move(defaults)}});
 }
 

@@ -66,6 +66,8 @@ export function changeRetention(stream: Stream): void {
   const amount = (name: string) => textInput(name, { type: "number", min: 1, required: false });
   const [least, most] = [amount("least"), amount("most")];
   const content = [
+    stream.topic &&
+      h("p", {}, "A new minimum replaces the topic's age and sizes. To change only one, use its settings."),
     field("Retention", type),
     h(
       "div",

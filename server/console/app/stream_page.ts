@@ -52,6 +52,14 @@ function scalingTile(stream: Stream): HTMLElement {
   return tile("Scaling", "Automatic", `${target} per segment`, change);
 }
 
+const TOPIC_LIMITS: [setting: string, spell: (amount: number) => string, meaning: string][] = [
+  ["retention.ms", duration, "at least"],
+  ["retention.bytes", bytes, "in a partition"],
+  ["millrace.retention.topic.bytes", bytes, "in all partitions"],
+  ["millrace.retention.max.ms", duration, "at most"],
+  ["millrace.retention.max.bytes", bytes, "at most"],
+];
+
 function retentionTile(stream: Stream): HTMLElement {
   const { retention } = stream;
   const cleanup = stream.topic?.settings["cleanup.policy"];
@@ -61,10 +69,16 @@ function retentionTile(stream: Stream): HTMLElement {
       "Compact",
       cleanup.includes("delete") ? "with limits: see Settings" : "the newest of each key",
     );
-  // A stream's policy has only one of a topic's two limits.
-  const [ms = -1, size = -1] = ["ms", "bytes"].map((unit) => Number(stream.topic?.settings[`retention.${unit}`]));
-  if (ms >= 0 && size >= 0) return tile("Retention", duration(ms), `or ${bytes(size)} in a partition`);
   const change = changeButton(stream, "Change retention", changeRetention);
+  if (stream.topic) {
+    // A stream's policy can show only some of a topic's limits.
+    const { settings } = stream.topic;
+    const [first, ...others] = TOPIC_LIMITS.filter(([name]) => Number(settings[name]) >= 0).map(
+      ([name, spell, meaning]) => ({ amount: spell(Number(settings[name])), meaning }),
+    );
+    const details = others.map(({ amount, meaning }) => `, or ${amount} ${meaning}`).join("");
+    return tile("Retention", first?.amount ?? "Unlimited", (first?.meaning ?? "") + details, change);
+  }
   if (retention.type === "none") return tile("Retention", "Unlimited", "", change);
   const spell = retention.type === "time" ? duration : bytes;
   const least = retention.keep_at_least_ms ?? retention.keep_at_least_bytes;
