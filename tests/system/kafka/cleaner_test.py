@@ -67,7 +67,8 @@ class ErasureTest(KafkaCase):
         self.cli("storage", "erase")
         truncate = ("stream", "truncate", "kafka/keyed", "--at")
         self.cli("read", "kafka/keyed", "--save-position", self.path("position"))
-        self.refused(run(*truncate, "@" + self.path("position"), controller=self.controller), 1, "DeleteRecords")
+        done = self.done(run(*truncate, "@" + self.path("position"), controller=self.controller))
+        self.assertIn("DeleteRecords", done.err)
         self.cli(*truncate, "1h")
         self.assertEqual(self.consume("keyed"), b"1 ann new\n")
         self.produce("keyed", b"bob:in the tail\n")
@@ -99,7 +100,7 @@ class ErasureTest(KafkaCase):
         produce(b"eve:new\n")
         self.cli("storage", "erase")
         truncate = ("stream", "truncate", "kafka/keyed", "--at")
-        self.refused(run(*truncate, between, controller=self.controller), 1, "DeleteRecords")
+        self.assertIn("DeleteRecords", self.done(run(*truncate, between, controller=self.controller)).err)
         expect(b"old\nnew\n")
         behind = next_time()
         produce(b"joe:newest\n")
@@ -120,7 +121,7 @@ class ErasureTest(KafkaCase):
         self.cli("stream", "update", "kafka/keyed", "--set", "cleanup.policy=compact,delete")
         self.cli("storage", "erase")
         truncate = ("stream", "truncate", "kafka/keyed", "--at", "@" + self.path("position"))
-        self.refused(run(*truncate, controller=self.controller), 1, "DeleteRecords")
+        self.assertIn("DeleteRecords", self.done(run(*truncate, controller=self.controller)).err)
         for values in (kcat(self.brokers, "-C", "-t", "keyed", "-e"), self.cli("read", "kafka/keyed")):
             self.assertCountEqual(map(int, values.split()), range(30))
 

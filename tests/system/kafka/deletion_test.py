@@ -4,11 +4,10 @@
 import json
 import subprocess
 import urllib.request
-from pathlib import Path
 
 from lib import tiers
 from lib.erasure import files_with
-from lib.harness import PATIENCE_S, run, spawn, wait_for
+from lib.harness import PATIENCE_S, run, spawn
 from lib.raw_frames import Connection, Refused
 from lib.topic_retention import LIMIT, RetentionCase, abort, begin, consumed, overlap, send, shrunk, values, write
 
@@ -83,18 +82,17 @@ class DeletionTest(RetentionCase):
         for out in (first + rest, late.out):
             self.assertEqual([line[:8] for line in out.splitlines()], [value[:8] for value in old + new[6:]])
 
-    def test_the_command_asks_before_consumers_lose_more(self) -> None:
+    def test_the_command_prints_the_head_that_a_position_leaves(self) -> None:
         self.side.create("t", 1)
         self.cli("stream", "scale", "shop/t", "--segments", 4)
         write(self.side, "t", values(range(1000), 10))
-        self.events("t", "--count", 300, "--save-position", self.path("here"))
-        truncate = ("stream", "truncate", "shop/t", "--at", "@" + self.path("here"))
-        refusal = run(*truncate, controller=self.controller)
-        self.assertEqual(refusal.code, 1)
-        self.assertRegex(refusal.err, r"(?s)up to \d+ in partition 0.*--yes")
-        self.assert_holds("t", values(range(1000), 10))
-        self.cli(*truncate, "--yes")
-        self.assertEqual(len(self.events("t")), 700)
+        read = self.events("t", "--count", 900, "--save-position", self.path("here"))
+        first = next(number for number, value in enumerate(values(range(1000), 10)) if value not in read)
+        truncate = ("stream", "truncate", "shop/t", "--at", "@" + self.path("here"), "--yes", "--output", "json")
+        done = self.done(run(*truncate, controller=self.controller))
+        self.assertIn("earlier records may remain", done.err)
+        self.assert_holds("t", values(range(first, 1000), 10))
+        self.assertCountEqual(self.events("t", "--from", json.loads(done.out)["head"]), self.events("t"))
 
     @tiers.second
     def test_a_time_takes_cleaned_records_only_if_all_are_older(self) -> None:
@@ -106,61 +104,23 @@ class DeletionTest(RetentionCase):
         self.cli("storage", "erase")
         write(self.side, "t", [b"newest"])
         for _ in range(2):
-            self.refused(run("stream", "truncate", "shop/t", "--at", times[0], controller=self.controller), 1, "remain")
+            done = self.done(run("stream", "truncate", "shop/t", "--at", times[0], controller=self.controller))
+            self.assertIn("remain", done.err)
         self.assertEqual(consumed(self.side, "t"), [b"old", b"new", b"newest"])
         self.cli("stream", "truncate", "shop/t", "--at", times[1])
         self.assert_holds("t", [b"newest"])
 
     @tiers.second
-    def test_a_cut_warns_that_a_cleaning_takes_a_later_commit_from_stream_clients(self) -> None:
+    def test_a_cut_keeps_a_later_commit_for_all_readers_also_after_a_cleaning(self) -> None:
         self.side.create("t", 1, {"cleanup.policy": "compact,delete"})
         producer = begin(self.side, "late")
         send(producer, "t", values([0]))
         write(self.side, "t", values([1, 2]))
         producer.commit_transaction(PATIENCE_S)
         self.events("t", "--count", 1, "--save-position", self.path("here"))
-        truncate = ("stream", "truncate", "shop/t", "--at", "@" + self.path("here"))
-        self.refused(run(*truncate, controller=self.controller), 1, "from stream readers too")
-        self.cli(*truncate, "--yes")
+        self.cli("stream", "truncate", "shop/t", "--at", "@" + self.path("here"))
         self.cli("storage", "erase")
-        self.assert_holds("t", values([2]))
-        self.running.logged("stream readers may lose a transaction's records")
-
-    def clean_records_below_the_start(self) -> tuple[str, list[bytes]]:
-        """Empties one of two segments, which has the newest record. Returns that cut, and the other's records."""
-        self.side.create("t", 1)
-        self.cli("stream", "scale", "shop/t", "--segments", 2)
-        write(self.side, "t", values(range(12)))
-        self.events("t", "--save-position", self.path("tail"))
-        first, second = Path(self.path("tail")).read_text().partition("~")[0].split(",")
-        cut = f"{first},{second.partition('@')[0]}@0"
-        self.cli("stream", "truncate", "shop/t", "--at", cut, "--yes")
-        kept = self.events("t")
-        self.assertEqual(consumed(self.side, "t"), [])
-        self.assertGreater(len(kept), 1)
-        self.cli("stream", "update", "shop/t", "--scaling", "fixed", "--min-segments", 1)
-        self.side.change("t", "cleanup.policy", "compact,delete")
-        self.cli("storage", "erase")
-        return cut, kept
-
-    @tiers.second
-    def test_a_cut_spares_the_cleaned_records_that_only_stream_clients_get(self) -> None:
-        cut, kept = self.clean_records_below_the_start()
-        behind_first = cut.removesuffix("@0") + f"@{8 + len(kept[0])}"
-        truncated = run("stream", "truncate", "shop/t", "--at", behind_first, "--yes", controller=self.controller)
-        self.assertEqual(self.events("t"), kept)
-        self.refused(truncated, 1, "DeleteRecords")
-        self.cli("stream", "truncate", "shop/t", "--at", "tail")
-        self.assertEqual(self.events("t"), [])
-
-    @tiers.second
-    def test_a_subscriber_holds_the_cleaned_records_that_only_stream_clients_get(self) -> None:
-        _, kept = self.clean_records_below_the_start()
-        self.cli("group", "create", "shop/slow", "t", "--subscriber")
-        self.side.change("t", "retention.ms", "1")
-        self.pass_rounds()
-        self.assertEqual(self.events("t", "--group", "slow"), kept)
-        wait_for(lambda: not self.events("t"), "the retention of t", pause_s=0.3)
+        self.assert_holds("t", values(range(3)))
 
     @tiers.night
     def test_delete_records_is_exact_in_a_prelude_that_has_scaled(self) -> None:

@@ -222,12 +222,10 @@ class LossesTest(QueueCase):
         self.assertEqual(sorted(self.finish_one("g") for _ in kept), kept)
         self.assertEqual(self.rest("takeRecords", scope="kafka", id="g")["records"], [])
 
-    def test_a_truncation_that_keeps_the_start_of_a_prelude_reaches_the_window(self) -> None:
+    def test_a_truncation_in_a_prelude_reaches_the_window(self) -> None:
         self.fill_two_segments()
-        self.cli("stream", "truncate", "kafka/jobs", "--at", "kafka/jobs:1.1@0,1.2@0", "--yes")
-        self.cli("read", "kafka/jobs", "--save-position", self.path("end"))
-        cut = re.sub(r"1\.1@\d+", "1.1@0", Path(self.path("end")).read_text(encoding="utf-8").partition("~")[0])
-        self.check_deletion_from_window(lambda: self.cli("stream", "truncate", "kafka/jobs", "--at", cut, "--yes"))
+        cut = "kafka/jobs:1.1@0,1.2@0"
+        self.check_deletion_from_window(lambda: self.cli("stream", "truncate", "kafka/jobs", "--at", cut))
 
     def test_delete_records_in_a_prelude_reaches_the_window(self) -> None:
         def delete_records() -> None:
@@ -248,18 +246,6 @@ class LossesTest(QueueCase):
         self.assertEqual(self.finish_one("g"), 10**15)
         # The count is exact only if a sweep has opened the queue in time.
         self.await_drop("[12]")
-
-    def test_a_hole_in_a_prelude_is_logged(self) -> None:
-        self.start()
-        self.cli("scope", "create", "kafka", "--if-not-exists")
-        self.cli("stream", "create", "kafka/jobs", "--segments", 2)
-        for name in ("middle", "end"):
-            self.cli("write", "kafka/jobs", "--key-field", 1, stdin=keyed_lines(20, 20))
-            self.cli("read", "kafka/jobs", "--save-position", self.path(name))
-        self.cli("stream", "update", "kafka/jobs", "--partitions", 1, "--yes")
-        self.cli("stream", "truncate", "kafka/jobs", "--at", "@" + self.path("middle"), "--yes")
-        self.create_queue("g")
-        self.await_drop("1")
 
     def test_a_truncation_of_an_added_partition_is_logged(self) -> None:
         self.start()

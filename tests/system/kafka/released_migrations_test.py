@@ -148,12 +148,26 @@ class UsersTest(ArchiveCase):
 
 
 class LimitsCase(ArchiveCase):
+    def assert_shows(self, released, shown):
+        """A size for the whole topic has its own setting instead of a share, and may have risen."""
+        policy, settings = released["retention"], dict(released["settings"])
+        self.assertEqual(shown["retention"]["type"], policy["type"])
+        for bound, amount in policy.items():
+            if bound.endswith("_bytes") and amount:
+                self.assertGreaterEqual(shown["retention"][bound], amount)
+            else:
+                self.assertEqual(shown["retention"][bound], amount)
+        if any(name.startswith("millrace.retention.") and name.endswith(".bytes") for name in shown["settings"]):
+            del settings["retention.bytes"]
+            self.assertNotIn("retention.bytes", shown["settings"])
+        self.assertTrue(is_part_of(settings, shown["settings"]), shown)
+
     def assert_keeps(self, topics):
         """Each partition has its newest records without a hole, and at least as many as 0.6 kept."""
         self.pass_rounds()
         for topic, released in topics.items():
             with self.subTest(topic):
-                self.assertTrue(is_part_of(released["limits"], self.limits_of(topic)), self.limits_of(topic))
+                self.assert_shows(released["limits"], self.limits_of(topic))
                 for numbers, written, kept in zip(
                     self.numbers_of(topic), released["written"], released["kept"], strict=True
                 ):

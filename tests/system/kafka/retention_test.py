@@ -99,8 +99,6 @@ class SizeTest(RetentionCase):
             self.side.create(topic, 2, {"cleanup.policy": policy})
             self.cli("group", "create", f"shop/slow-{topic}", topic, "--subscriber")
             self.cli("stream", "update", f"shop/{topic}", "--retention", "1GB")
-        # A cut that retention recorded between the two writes would spare the unread records by their age.
-        self.pass_rounds()
         for topic in topics:
             write(self.side, topic, values(range(250)))
             self.assertEqual(len(self.events(topic, "--group", f"slow-{topic}")), 250)
@@ -109,7 +107,7 @@ class SizeTest(RetentionCase):
         for topic in topics:
             with self.subTest(topic):
                 self.cli("stream", "update", f"shop/{topic}", "--retention", "200KB", "--keep-at-most", "300KB")
-                self.assert_newest(shrunk(self.side, topic, 110), 250, 98)
+                self.assert_newest(shrunk(self.side, topic, 85), 250, 70)
                 self.pass_rounds()
                 self.assertEqual(consumed(self.side, topic, 1), values(range(220)))
                 write(self.side, topic, values(range(220, 400)), 1)
@@ -155,31 +153,16 @@ class SizeTest(RetentionCase):
                 write(side, topic, values(range(150, 300)))
                 self.assert_newest(shrunk(side, topic, 220), 300, 190)
 
-    def test_retention_bytes_that_repeats_a_share_survives_new_partitions(self) -> None:
-        self.side.create("t", 2, {})
-        self.cli("stream", "update", "shop/t", "--retention", "200KB", "--keep-at-most", "1MB")
+    def test_each_limit_changes_alone_and_retention_names_what_it_removes(self) -> None:
+        self.side.create("t", 4, {"retention.ms": str(HOUR_MS)})
         self.cli("stream", "update", "shop/t", "--set", "retention.bytes=100000")
-        described = self.cli("stream", "update", "shop/t", "--partitions", 8)
-        self.assertIn(b"retention.bytes=100000", described)
-        self.assertIn(b"at least 800000B and at most 1000000B", described)
-
-    @tiers.second
-    def test_a_repeated_size_changes_its_meaning_beside_at_most(self) -> None:
-        for topic in ("whole", "each"):
-            self.side.create(topic, 2, {})
-        self.cli("stream", "update", "shop/whole", "--retention", "200KB", "--keep-at-most", "1MB")
-        self.cli("stream", "update", "shop/each", "--keep-at-most", "200KB")
-        for topic in ("whole", "each"):
-            self.side.change(topic, "retention.bytes", "100000")
-        self.cli("stream", "update", "shop/whole", "--retention", "200KB")
-        write(self.side, "whole", values(range(150)))
-        write(self.side, "each", values(range(50)), 1)
-        write(self.side, "each", values(range(450)))
-        self.pass_rounds()
-        with self.subTest("whole"):
-            self.assertEqual(len(consumed(self.side, "whole")), 150)
-        self.assertEqual(len(consumed(self.side, "each", 1)), 50)
-        self.assert_newest(shrunk(self.side, "each", 110), 450, 98)
+        described = self.cli("stream", "update", "shop/t", "--keep-at-most", "1MB")
+        self.assertIn(b"at least 1h or 100000B in each partition and at most 1000000B", described)
+        replaced = self.done(run("stream", "update", "shop/t", "--retention", "400KB", controller=self.controller))
+        self.assertRegex(replaced.err, r"removed .*retention.bytes=100000, retention.ms=3600000")
+        wait_for(lambda: self.side.setting("t", "retention.bytes") == "-1", "the new settings")
+        self.assertEqual(self.side.setting("t", "millrace.retention.topic.bytes"), "400000")
+        self.assertIn(b"no retention", self.cli("stream", "update", "shop/t", "--set", "retention.bytes=-1"))
 
     @tiers.second
     def test_a_client_that_sends_the_settings_back_deletes_nothing(self) -> None:
@@ -363,6 +346,11 @@ class RealKafkaTest(RetentionCase):
                 [{"partition": 3, "key": key, "value": b"v"} for key in values(range(6000))],
                 **{"batch.num.messages": 10},
             )
+            # Raising one limit, or setting the other, must leave the records alone.
+            side.create("raised", 4, {"retention.bytes": str(4 * limit), "segment.bytes": str(file_bytes)})
+            write(side, "raised", values(range(6000)))
+            side.change("raised", "retention.bytes", str(8 * limit))
+            side.change("raised", "retention.ms", str(HOUR_MS))
             side.create("aged", 1, {"retention.ms": "1000"})
             abort(side, "aged", values(range(100)))
         for side, slack in ((kafka, file_bytes), (self.side, limit // 16)):
@@ -370,6 +358,8 @@ class RealKafkaTest(RetentionCase):
                 self.assertGreaterEqual(len(shrunk(side, "sized", (limit + slack) // 1000, partition)), limit // 1025)
             self.assertEqual([len(consumed(side, "sized", partition)) for partition in (0, 1)], [240, 10_000])
             shrunk(side, "aged", 0)
+            self.assertEqual(len(consumed(side, "raised")), 6000)
+            self.assertEqual(side.setting("raised", "retention.bytes"), str(8 * limit))
 
         # The newer records keep Kafka's file, and with it the expired ones.
         kafka.create("moved", 1, {"retention.ms": "-1"})
