@@ -218,7 +218,7 @@ public final class Streams {
         }
     }
 
-    /** Deletes all events before the position. */
+    /** Deletes all events before the position. A topic may keep some of them, as its head then shows. */
     public void truncate(Position position) {
         StreamName stream = position.stream();
         // A cut inside an event would make the stream unreadable, so cutOf() checks it.
