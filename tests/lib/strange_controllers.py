@@ -1,17 +1,19 @@
 # SPDX-License-Identifier: Apache-2.0
 """Stand-ins for a broken controller, or for another program at its address. Each listens until close()."""
 
+import collections
 import contextlib
 import http.server
 import socket
 import struct
 import threading
 
-from lib.harness import wait_for
+from lib.harness import PATIENCE_S, wait_for
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 DATA, HEADERS, SETTINGS = 0, 1, 4
 END_STREAM, END_HEADERS, ACK = 1, 4, 1
+MESSAGE_PREFIX_BYTES = 5
 
 
 class Listener:
@@ -86,6 +88,16 @@ def receive_frame(connection):
     return head[3], head[4], int.from_bytes(head[5:], "big"), head + receive(connection, length)
 
 
+def frames_of(connection):
+    """Yields a client's frames, and whether each ends a request. Empty requests, as for a ticket, do not count."""
+    sizes = collections.Counter()
+    while True:
+        kind, flags, stream, whole = receive_frame(connection)
+        if kind == DATA:
+            sizes[stream] += len(whole) - 9
+        yield whole, kind == DATA and flags & END_STREAM and sizes[stream] > MESSAGE_PREFIX_BYTES
+
+
 def frame(kind, flags, stream, payload=b""):
     return len(payload).to_bytes(3, "big") + struct.pack(">BBI", kind, flags, stream) + payload
 
@@ -124,9 +136,8 @@ class DiesInACall(Listener):
         self.connections.append(behind)
         threading.Thread(target=self.pass_back, args=(behind, connection), daemon=True).start()
         behind.sendall(receive(connection, len(PREFACE)))
-        while True:
-            kind, flags, _, whole = receive_frame(connection)
-            if kind == DATA and flags & END_STREAM:
+        for whole, ends_request in frames_of(connection):
+            if ends_request:
                 # No answer comes back any more, but the request arrives.
                 connection.shutdown(socket.SHUT_RDWR)
                 behind.sendall(whole)
@@ -154,9 +165,8 @@ class LosesFirstCall(DiesInACall):
         self.connections.append(behind)
         threading.Thread(target=self.pass_back, args=(behind, connection), daemon=True).start()
         behind.sendall(receive(connection, len(PREFACE)))
-        while True:
-            kind, flags, _, whole = receive_frame(connection)
-            if kind == DATA and flags & END_STREAM and not self.has_lost:
+        for whole, ends_request in frames_of(connection):
+            if ends_request and not self.has_lost:
                 self.has_lost = True
                 connection.shutdown(socket.SHUT_RDWR)
                 if self.delivers:
@@ -178,3 +188,46 @@ class LosesFirstReply(LosesFirstCall):
         if self.has_lost:
             wait_for(self.has_taken_effect, "the first request to take effect")
         super().serve(connection)
+
+
+class HoldsACall(DiesInACall):
+    """Disconnects instead of ending the first request that has `mark` in its frames, and ends it at deliver()."""
+
+    held = None
+    is_answered = False
+
+    def __init__(self, controller, mark):
+        self.mark = mark
+        super().__init__(controller)
+
+    def serve(self, connection):
+        behind = socket.create_connection(self.controller)
+        self.connections.append(behind)
+        replies = threading.Thread(target=self.pass_frames_back, args=(behind, connection), daemon=True)
+        replies.start()
+        behind.sendall(receive(connection, len(PREFACE)))
+        is_marked = False
+        for whole, ends_request in frames_of(connection):
+            is_marked = is_marked or self.mark in whole
+            if ends_request and is_marked and self.held is None:
+                self.held = (behind, whole, replies)
+                connection.shutdown(socket.SHUT_RDWR)
+                return
+            behind.sendall(whole)
+
+    def pass_frames_back(self, behind, connection):
+        """Ends with the reply to the held request."""
+        with contextlib.suppress(OSError):
+            while True:
+                kind, flags, stream, whole = receive_frame(behind)
+                if self.held is None or self.held[0] is not behind:
+                    connection.sendall(whole)
+                elif kind == HEADERS and flags & END_STREAM and stream == int.from_bytes(self.held[1][5:9], "big"):
+                    self.is_answered = True
+                    return
+
+    def deliver(self):
+        behind, whole, replies = self.held
+        behind.sendall(whole)
+        replies.join(PATIENCE_S)
+        assert self.is_answered

@@ -8,7 +8,7 @@ from functools import partial
 from lib.harness import SystemTest, reserve_port, run, wait_for, with_enough_time
 from lib.namespaces import in_own_network
 from lib.secure import write_private
-from lib.strange_controllers import DiesInACall, LosesFirstCall, LosesFirstReply, Mute, OtherVersion, Web
+from lib.strange_controllers import DiesInACall, HoldsACall, LosesFirstCall, LosesFirstReply, Mute, OtherVersion, Web
 
 HOW_TO_GO_ON = "Check that the server runs, and that --controller has its address."
 START_ONE = "'millrace standalone --data-dir DIR' starts a server"
@@ -119,6 +119,35 @@ class ControllerTroubleTest(SystemTest):
             proxy = LosesFirstReply(real, lambda: b"made" in run(kind, "list", *where, controller=real).out)
             self.done(run(kind, "create", name, controller=self.strange(proxy)))
             self.refused(run(kind, "create", name, controller=self.strange(LosesFirstCall(real))), 1, "exists already")
+
+    def test_the_late_copy_of_a_repeated_command_has_no_effect(self):
+        real = self.server().controller
+
+        def do(line, controller=real, **options):
+            return self.done(run(*line.split(), controller=controller, **options)).out
+
+        def overtake(line, call, *later):
+            proxy = HoldsACall(real, call)
+            do(line, self.strange(proxy))
+            for other in later:
+                do(other, stdin=b"new\n")
+            proxy.deliver()
+
+        for line in ("scope create s", "stream create s/k --partitions 1", "stream create s/x", "table create s/t"):
+            do(line)
+        do("write s/k", stdin=b"old\n")
+        overtake("stream truncate s/k --at tail", b"/truncate", "write s/k")
+        self.assertEqual(do("read s/k"), b"new\n")
+        overtake("table delete s/t", b"/deleteKeyValueTable", "table create s/t")
+        self.assertEqual(do("table list s"), b"t\n")
+        before = do("stream describe s/x")
+        overtake("stream update s/x --retention 1h", b"/updateStream", "stream update s/x --retention none")
+        self.assertEqual(do("stream describe s/x"), before)
+        overtake("stream delete s/x --seal", b"/sealStream", "stream create s/x")
+        do("write s/x", stdin=b"open\n")
+        again = ("scope create s", "stream create s/x", "write s/x")
+        overtake("scope delete s --recursive", b"/deleteScopeRecursive", *again)
+        self.assertEqual(do("read s/x"), b"new\n")
 
     def test_a_repeated_create_does_not_claim_a_topic(self):
         server = self.server()

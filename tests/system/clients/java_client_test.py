@@ -33,7 +33,7 @@ from lib.loads import KEYS, STREAM, Feeder, Reader, add_event, scale
 from lib.nodes import NUMBERS, ClusterCase, needs_zookeeper
 from lib.releases import interface, java_breaks, java_surface
 from lib.secure import Authority, SecureTest, write_private
-from lib.strange_controllers import LosesFirstCall, LosesFirstReply
+from lib.strange_controllers import HoldsACall, LosesFirstCall, LosesFirstReply
 from local_cluster.maven import libraries
 
 BUILD = os.environ.get("JAVA_CLIENT_BUILD", os.path.join(ROOT, "build", "java-client"))
@@ -168,6 +168,16 @@ class CreateTest(JavaTest):
                 self.addCleanup(proxy.close)
                 self.connect(proxy.address)
                 self.assertEqual(self.java.do(call, name), created)
+
+    def test_a_late_copy_does_not_bring_a_scope_back(self):
+        real = self.server().controller
+        proxy = HoldsACall(real, b"late")
+        self.addCleanup(proxy.close)
+        self.connect(proxy.address)
+        self.assertEqual(self.java.do("createScope", "late"), "true")
+        self.done(run("scope", "delete", "late", controller=real))
+        proxy.deliver()
+        self.assertNotIn(b"late", self.done(run("scope", "list", controller=real)).out)
 
 
 class LostObjectTest(JavaTest):
