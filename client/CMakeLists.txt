@@ -12,6 +12,7 @@ millrace_library(client
     group/inbox.cc group/leases.cc
     group/lost_streams.cc group/member.cc
     group/plan.cc group/replay_limits.cc group/replica.cc group/state.cc group/time_windows.cc group/versioned.cc
+    schemas/schema_calls.cc
     keyed/slot_format.cc keyed/state_table.cc keyed/state_worker.cc keyed/worker_core.cc
     queue/queue_calls.cc
     reader/beyond_head.cc reader/consumer.cc reader/event_reader.cc reader/handover.cc reader/position.cc

@@ -15,6 +15,7 @@
 #include "client/group/group_manager.h"
 #include "client/queue/queue_calls.h"
 #include "client/reader/event_reader.h"
+#include "client/schemas/schema_calls.h"
 #include "client/streams/stream_admin.h"
 #include "client/synchronizer/synchronizer.h"
 #include "client/table/table_manager.h"
@@ -106,6 +107,7 @@ public:
     GroupManager& groups() override { return *groups_; }
     TableManager& tables() override { return *tables_; }
     BookmarkManager& bookmarks() override { return *bookmarks_; }
+    SchemaRegistry& schemas() override { return *schemas_; }
 
     Result<std::unique_ptr<EventWriter>> create_writer(const StreamName& stream, WriterOptions options) override {
         return client::make_event_writer(core_, stream, options);
@@ -153,6 +155,7 @@ private:
     std::unique_ptr<GroupManager> groups_ = client::make_group_manager(core_);
     std::unique_ptr<TableManager> tables_ = client::table::make_table_manager(core_);
     std::unique_ptr<BookmarkManager> bookmarks_ = client::make_bookmark_manager(core_);
+    std::unique_ptr<SchemaRegistry> schemas_ = client::make_schema_registry(core_);
 };
 
 Result<void> check_timeout(std::string_view name, std::chrono::milliseconds value, bool zero_allowed) {

@@ -60,6 +60,7 @@ set(public_headers
   client/include/millrace/profile.h
   client/include/millrace/queue.h
   client/include/millrace/reader_group.h
+  client/include/millrace/schemas.h
   client/include/millrace/security.h
   client/include/millrace/state_synchronizer.h
   client/include/millrace/stream_config.h

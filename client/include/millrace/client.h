@@ -21,6 +21,7 @@
 #include "millrace/event_writer.h"
 #include "millrace/queue.h"
 #include "millrace/reader_group.h"
+#include "millrace/schemas.h"
 #include "millrace/security.h"
 #include "millrace/state_synchronizer.h"
 #include "millrace/stream_manager.h"
@@ -69,7 +70,7 @@ public:
                                                                ReaderOptions options = {}) = 0;
 
     // The functions below have bodies so that older subclasses still compile. In such a subclass they return
-    // kUnsupported, and groups(), tables() and bookmarks() abort.
+    // kUnsupported, and groups(), tables(), bookmarks() and schemas() abort.
 
     virtual GroupManager& groups() { check_failed("the subclass of Client implements groups()", __FILE__, __LINE__); }
 
@@ -117,6 +118,10 @@ public:
     // Errors: those of Queue::take().
     virtual Result<std::unique_ptr<Queue>> open_queue(const GroupName& /*share_group*/) {
         return not_overridden("open_queue");
+    }
+
+    virtual SchemaRegistry& schemas() {
+        check_failed("the subclass of Client implements schemas()", __FILE__, __LINE__);
     }
 
 private:

@@ -231,6 +231,29 @@ TEST_F(InAService, AWorkerKeepsItsCountsInATable) {
     EXPECT_EQ(rows->size().value(), 1501U) << "only the binding stays beside the keys";
 }
 
+TEST_F(InAService, RegistersSchemasAndNamesThemInEvents) {
+    SchemaRegistry& registry = client_->schemas();
+    const std::string text = "syntax = \"proto3\"; message A { int32 n = 1; }";
+    const RegisteredSchema added = registry.add("s", "a-value", SchemaFormat::kProtobuf, text).value();
+    EXPECT_EQ(registry.add("s", "a-value", SchemaFormat::kProtobuf, text)->id, added.id);
+    EXPECT_EQ(registry.newest("s", "a-value")->id, added.id);
+    const std::string event = added.with_header("value");
+    const RegisteredSchema found = registry.find("s", RegisteredSchema::id_of(event).value()).value();
+    EXPECT_EQ(found.text, text);
+    EXPECT_EQ(found.value_of(event).value(), "value");
+    EXPECT_EQ(found.value_of(event.substr(0, 5) + "\4\2\2nested").value(), "nested");
+    EXPECT_FALSE(found.value_of(event.substr(0, 5) + "\4\2").ok());
+    EXPECT_FALSE(found.value_of("{}").ok());
+
+    const auto code = [&](SchemaFormat format, const std::string& other) {
+        return registry.add("s", "a-value", format, other).error().code();
+    };
+    EXPECT_EQ(code(SchemaFormat::kProtobuf, "syntax = \"proto3\"; message A { string n = 1; }"),
+              ErrorCode::kFailedPrecondition);
+    EXPECT_EQ(code(SchemaFormat::kAvro, "{"), ErrorCode::kInvalidArgument);
+    EXPECT_EQ(registry.newest("s", "b-value").error().code(), ErrorCode::kNotFound);
+}
+
 TEST_F(InAService, AForkedChildGetsErrorsAndDoesNotHarmItsParent) {
     auto writer = client_->create_writer(stream_).value();
     auto reader = client_->groups().join(group_).value();
