@@ -84,10 +84,10 @@ class QueueCase(KafkaCase):
 
         return wait_for(look, f"{wanted} in {group}", pause_s=0.2)
 
-    def check_work(self, group: str, total: int, *programs: Program) -> list[Work]:
+    def check_work(self, group: str, total: int, *programs: Program, dead: int = 0) -> list[Work]:
         """Waits until the programs have finished all records, ends them, and checks the order."""
         programs[-1].wait_for(lambda: len(places_of(work_of(*programs))) >= total, f"{total} records of {group}")
-        self.wait_for_queue(group, waiting=0, locked=0, dead=0)
+        self.wait_for_queue(group, waiting=0, locked=0, dead=dead)
         for program in programs:
             if program.process.returncode is None:
                 program.finish()

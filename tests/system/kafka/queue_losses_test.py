@@ -85,7 +85,7 @@ class LossesTest(QueueCase):
             self.assertEqual([self.finish_one(group), self.finish_one(group)], [1, 2])
             self.assertGreater(self.finish_one(group), 1 << 32)
 
-    def test_a_cleaning_beyond_the_window_is_logged(self) -> None:
+    def test_a_cleaning_beyond_the_window_is_counted(self) -> None:
         self.start()
         self.create_topic("jobs", 1, "--set", "cleanup.policy=compact")
         self.create_queue("g", "--order", "key")
@@ -94,6 +94,7 @@ class LossesTest(QueueCase):
         self.cli("storage", "erase")
         workers = self.workers("confluent", "g", 1, 0, 0)
         workers.wait_for(lambda: re.search(r"dropped unfinished.*deleted=2\b", self.node.log_tail()), "the warning")
+        self.wait_for_queue("g", dead=2)
 
     def test_a_cleaning_of_the_last_record_is_logged(self) -> None:
         self.start()
@@ -165,7 +166,7 @@ class LossesTest(QueueCase):
         (record,) = self.rest("takeRecords", scope="kafka", id="g", wait=60)["records"]
         self.truncate()
         self.rest("settleRecords", {"reject": [record["receipt"]]}, scope="kafka", id="g")
-        self.wait_for_queue("g", dead=1)
+        self.wait_for_queue("g", dead=2, dying=0)
         self.assertNotIn(b"old", self.cli("read", "kafka/failed"))
 
     @needs_zookeeper
@@ -193,7 +194,7 @@ class LossesTest(QueueCase):
         zookeeper.send_signal(signal.SIGCONT)
         # Each event takes 11 bytes, so four remain.
         self.cli("stream", "truncate", "kafka/jobs", "--at", "kafka/jobs:0.0@66", "--yes")
-        self.check_work("g", 4, self.workers("confluent", "g", 1, 0, 0))
+        self.check_work("g", 4, self.workers("confluent", "g", 1, 0, 0), dead=5)
 
     def fill_two_segments(self) -> None:
         """Leaves a stream with one event in a first segment, and twenty in its two successors."""
@@ -297,16 +298,19 @@ class LossesTest(QueueCase):
         self.cli("group", "delete", "kafka/g")
         self.node.logged("dropped its progress group=kafka/g .* cause=deletion from=3 to=5 locks=0")
 
-    def test_the_largest_record_gets_a_letter_without_its_value(self) -> None:
+    def test_the_largest_record_gets_a_letter_in_parts(self) -> None:
         self.start()
         self.create_topic("jobs", 1)
         self.create_queue("g", "--dead-letters", "failed")
         for size in (2_000_000, (8 << 20) - 100):
             self.cli("write", "kafka/jobs", "--framing", "length", stdin=size.to_bytes(4, "big") + b"v" * size)
             self.wait_for_queue("g", dead=self.finish_one("g", "reject") + 1)
-        whole, cut = kcat(self.brokers, "-C", "-e", "-t", "failed", "-f", "%S %h\n").splitlines()
+        whole, *parts = kcat(self.brokers, "-C", "-e", "-t", "failed", "-f", "%S %h\n").splitlines()
         self.assertRegex(whole, rb"^2000000 __dlq.errors.topic=jobs,.*offset=0,.*group=g,.*count=1,.*rejected")
-        self.assertRegex(cut, rb"^0 .*offset=1,.*millrace.omitted=8388508$")
+        self.assertEqual([re.search(rb"offset=1,.*part=(.*)", one)[1] for one in parts], [b"1/2", b"2/2"])
+        batch = kcat(self.brokers, "-C", "-e", "-t", "failed", "-o", "1", "-f", "%s")
+        self.assertEqual(struct.unpack(">qi4xbI", batch[:21]), (1, len(batch) - 12, 2, crc32c(batch[21:])))
+        self.assertTrue(batch.endswith(b"v" * size + b"\0"))
 
 
 if __name__ == "__main__":

@@ -62,6 +62,14 @@ class GroupsTest(ArchiveCase):
                 self.assertEqual(following, [("failing 2", 1) if group == "limited" else ("failing 1", 4)])
         self.assertEqual(self.events("failed"), [b"dead 1"])
 
+    def test_only_a_queue_with_dead_letters_gives_up_after_five_deliveries(self):
+        for group, after_five in (("bare", ("failing 1", 6)), ("lettered", ("failing 2", 1))):
+            record = self.take(group, 3)["failing 1"]
+            for _ in range(3):
+                self.settle(group, "release", record["receipt"])
+                (record,) = self.take(group, 1).values()
+            self.assertEqual((record["text"], record["deliveries"]), after_five)
+
     def test_the_groups_of_kafkas_consumers_keep_their_settings_and_go_on(self):
         for name, released in self.groups.items():
             described = self.cli_json("group", "describe", f"shop/{name}")

@@ -18,7 +18,7 @@ from pathlib import Path
 
 from lib import tiers
 from lib.control_group import ControlGroup
-from lib.harness import PATIENCE_S, Server, SystemTest, connect, succeed, wait_for
+from lib.harness import PATIENCE_S, Server, SystemTest, connect, reserve_port, succeed, wait_for
 from lib.nodes import ClusterCase
 from lib.raw_frames import Connection
 
@@ -49,13 +49,13 @@ class Loads:
         self.append("zeros", bytes(EVENT))
         self.clients = self.enterContext(contextlib.ExitStack())
 
-    def ask(self, method, target, body=None):
+    def ask(self, method, target, body=None, kind="streams"):
         """Returns the body of the first answer that is no refusal of a busy server."""
 
         def attempt():
             with contextlib.closing(http.client.HTTPConnection(self.servers[0].http, timeout=PATIENCE_S)) as client:
                 try:
-                    client.request(method, f"/api/v1/streams/m/{target}", body)
+                    client.request(method, f"/api/v1/{kind}/m/{target}", body)
                     reply = client.getresponse()
                     answer = reply.read()
                 except ConnectionError:  # a refusal can arrive before the body has left
@@ -99,6 +99,32 @@ class Loads:
 
     def slow_pages(self):
         return [self.stall("zeros/page") for _ in range(24)]
+
+    def fill_queue(self, partitions, records, size):
+        self.command("stream", "create", "m/jobs", "--partitions", partitions)
+        locks = "share.record.lock.duration.ms=3600000"
+        self.command("group", "create", "m/work", "jobs", "--share", "--dead-letters", "failed", "--set", locks)
+        self.command("bench", "write", "m/jobs", "--events", records, "--size", size)
+
+    def take(self, count):
+        receipts = []
+        while len(receipts) < count:
+            taken = json.loads(self.ask("POST", "work/take?wait=5s&format=base64", kind="queues"))["records"]
+            receipts += [one["receipt"] for one in taken]
+        return receipts
+
+    def settle(self, verdict, receipts):
+        while receipts:
+            receipts = json.loads(self.ask("POST", "work/settle", json.dumps({verdict: receipts}), "queues"))["unknown"]
+
+    def wait_for_empty_queue(self, dead):
+        def is_empty():
+            self.check_alive()
+            group = json.loads(self.command("group", "describe", "m/work", "-o", "json"))
+            counts = [group["queue"][f"{name}_records"] for name in ("waiting", "locked", "dying", "dead")]
+            return not group["lag_unknown"] and counts == [0, 0, 0, dead]
+
+        wait_for(is_empty, "the end of the queue", pause_s=0.5)
 
     def check_alive(self):
         for server in self.servers:
@@ -179,6 +205,27 @@ class StandaloneTest(Loads, SystemTest):
 
     def test_slow_pages(self):
         self.check_slow_pages()
+
+    @tiers.night
+    def test_a_queue_of_many_partitions(self):
+        # Without that port, the memory of the groups holds only about 600 queues.
+        self.servers[0].kill()
+        self.servers[0].options = ("--kafka-port", str(reserve_port()))
+        self.servers[0].start()
+        self.fill_queue(800, 1000, 1_000_000)
+        self.settle("accept", self.take(1000))
+        self.wait_for_empty_queue(dead=0)
+        self.check_survival()
+
+    @tiers.night
+    def test_dead_letters_after_a_restart(self):
+        self.fill_queue(40, 40, 7_000_000)
+        self.settle("reject", self.take(40))
+        self.check_alive()
+        self.servers[0].kill()
+        self.servers[0].start()
+        self.wait_for_empty_queue(dead=40)
+        self.check_survival()
 
     def test_slow_samples(self):
         self.command("stream", "create", "m/narrow")
