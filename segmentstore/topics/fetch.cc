@@ -184,7 +184,8 @@ private:
         return request_.offset >= view_.start.number() && request_.offset <= view_.end.number();
     }
     bool has_room(std::size_t bytes) const {
-        return size() + bytes <= request_.bytes_max || (size() == 0 && request_.first_whole);
+        return size() + bytes <= request_.bytes_max ||
+               (size() == 0 && request_.first_whole && bytes <= request_.first_bytes_max);
     }
     Taken lack(Strand& strand) {
         lacking_ = &strand;

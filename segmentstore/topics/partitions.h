@@ -58,6 +58,8 @@ struct FetchRequest {
     bool committed = false;
     // For fetch_now(); see Fetched::is_loading. REQUIRES: it is not waiting.
     container::WaitingReader* waker = nullptr;
+    // A larger first batch is not sent, despite `first_whole`.
+    std::size_t first_bytes_max = SIZE_MAX;
 };
 
 struct AbortedTransaction {

@@ -12,7 +12,6 @@ namespace millrace::kafka::port {
 namespace {
 
 constexpr std::chrono::seconds kWatchSweepEvery{1};
-constexpr std::chrono::seconds kReadMemoryLimit{1};
 constexpr int kKeptSweeps = 5;
 // By default, a consumer may take this long between two polls.
 constexpr int kDroppedReadSweeps = 300;
@@ -90,26 +89,17 @@ std::shared_ptr<WatchedPartitions::Read> WatchedPartitions::start_read(const Rea
     read->is_whole = is_first;
     read->topic = std::move(topic);
     read->container = container;
-    gate_.spawn(runtime_.executor,
-                [this, read, container, request, bytes, preludes, asked = partition]() -> Task<void> {
-                    Clock& clock = runtime_.clock;
-                    if (!read->grant && preludes == nullptr)
-                        read->grant =
-                            co_await take_memory(read_memory_, bytes, clock, Deadline::after(clock, kReadMemoryLimit));
-                    topics::Fetched fetched;
-                    fetched.status = topics::Status::kNotCached;
-                    if (preludes != nullptr)
-                        fetched = co_await fetch_prelude(*preludes, *container, *asked, request, *read);
-                    else if (read->grant)
-                        fetched = co_await partitions_.fetch(container, asked->name, request);
-                    if (fetched.bytes == 0)
-                        read->grant = {};
-                    else if (auto exact = read_memory_.try_take(fetched.bytes))
-                        read->grant = std::move(exact);
-                    read->fetched = std::move(fetched);
-                    read->ended.notify_all();
-                    read->waiters.clear_and_dispose(wake_fetch);
-                });
+    gate_.spawn(runtime_.executor, [this, read, container, request, preludes, asked = partition]() -> Task<void> {
+        if (preludes != nullptr) {
+            read->fetched = co_await fetch_prelude(*preludes, *container, *asked, request, *read);
+        } else {
+            read->fetched = co_await fetch_paid(partitions_, container, asked->name, request, read_memory_,
+                                                runtime_.clock, read->grant);
+        }
+        if (read->fetched->bytes == 0) read->grant = {};
+        read->ended.notify_all();
+        read->waiters.clear_and_dispose(wake_fetch);
+    });
     start_sweeps();
     return reads_[key] = read;
 }

@@ -260,22 +260,11 @@ Task<topics::Fetched> LiveQueue::fetch(std::int64_t offset, MemoryBudget::Grant&
         grant = std::move(prelude->grant);
         co_return fetched;
     }
-    topics::FetchRequest request{offset, kQueueReadBytes, true, settings().is_committed};
+    const topics::FetchRequest request{offset, kQueueReadBytes, true, settings().is_committed};
     fetched = loop_.partitions.fetch_now(*container_, partition().name, request);
     if (fetched.status != topics::Status::kNotCached) co_return fetched;
-    // Nothing says how large the first batch is, so only a second try reserves memory for a large one.
-    Clock& clock = loop_.runtime.clock;
-    for (const bool is_large : {false, true}) {
-        const std::size_t bytes = is_large ? 2 * topics::Partitions::kRecordBytesMax : kQueueReadBytes;
-        grant = {};
-        grant = co_await take_memory(loop_.shared.read_back_memory, bytes + kReadExtraBytes, clock,
-                                     Deadline::after(clock, kReadMemoryWait));
-        if (!grant || is_over()) break;
-        request.first_whole = is_large;
-        fetched = co_await loop_.partitions.fetch(container_, partition().name, request);
-        if (fetched.status != topics::Status::kOk || fetched.bytes > 0 || !fetched.has_more) break;
-    }
-    co_return fetched;
+    co_return co_await fetch_paid(loop_.partitions, container_, partition().name, request,
+                                  loop_.shared.read_back_memory, loop_.runtime.clock, grant);
 }
 
 Task<void> LiveQueue::read() {

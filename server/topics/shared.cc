@@ -12,6 +12,28 @@ Task<MemoryBudget::Grant> take_memory(MemoryBudget& budget, std::size_t bytes, C
     co_return grant ? std::move(grant).value() : MemoryBudget::Grant{};
 }
 
+Task<topics::Fetched> fetch_paid(topics::Partitions& partitions, topics::ContainerHandle container,
+                                 std::string partition, topics::FetchRequest request, MemoryBudget& budget,
+                                 Clock& clock, MemoryBudget::Grant& grant) {
+    // Nothing says how large the first batch is, so only a second try reserves memory for a large one and its pieces.
+    for (const bool is_large : {false, true}) {
+        const std::size_t bytes =
+            kReadExtraBytes + (is_large ? 2 * topics::Partitions::kRecordBytesMax : request.bytes_max);
+        if (!grant) grant = co_await take_memory(budget, bytes, clock, Deadline::after(clock, std::chrono::seconds{1}));
+        if (!grant) break;
+        request.first_bytes_max = is_large ? SIZE_MAX : bytes;
+        topics::Fetched fetched = co_await partitions.fetch(container, partition, request);
+        if (fetched.bytes == 0)
+            grant = {};
+        else if (MemoryBudget::Grant exact = budget.try_take(fetched.bytes))
+            grant = std::move(exact);
+        if (is_large || !request.first_whole || fetched.bytes > 0 || !fetched.has_more) co_return fetched;
+    }
+    topics::Fetched unpaid;
+    unpaid.status = topics::Status::kNotCached;
+    co_return unpaid;
+}
+
 Task<void> search_at_once(Shared& shared, std::size_t count, std::size_t parts,
                           std::function<Task<void>(std::size_t)> search) {
     constexpr std::size_t kSearchBytes = 256 * 1024;

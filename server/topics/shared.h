@@ -79,6 +79,13 @@ struct Loop {
 // A request for more than the whole budget gets all of it. The grant is empty if the deadline passes first.
 Task<MemoryBudget::Grant> take_memory(MemoryBudget& budget, std::size_t bytes, Clock& clock, Deadline deadline);
 
+// Calls Partitions::fetch() once `grant` has memory for it, and leaves in the grant what pays for the result. The
+// caller may have taken bytes_max and kReadExtraBytes already. The status is kNotCached if no memory came within a
+// second.
+Task<topics::Fetched> fetch_paid(topics::Partitions& partitions, topics::ContainerHandle container,
+                                 std::string partition, topics::FetchRequest request, MemoryBudget& budget,
+                                 Clock& clock, MemoryBudget::Grant& grant);
+
 // Calls `search` for each number below `count`. Up to kSearchesAtOnce / `parts` calls wait for long-term storage side
 // by side, as far as the memory for reading back allows. Thread rule: any loop.
 inline constexpr std::size_t kSearchesAtOnce = 64;
