@@ -281,7 +281,11 @@ TEST_F(KafkaQueues, FollowTheirGroupAndTopic) {
     ann.records_max = 1;
     EXPECT_THAT(take(ann, kAccept), ElementsAre("a1#1"));
     EXPECT_THAT(take(ann), ElementsAre("b1#1"));
-    call_controller(group_call(GroupCall::RESET)).value();
+    rpc::Request reset = group_call(GroupCall::RESET);
+    GroupCall forced;
+    forced.set_force(true);
+    reset.body += forced.SerializeAsString();
+    call_controller(reset).value();
     EXPECT_EQ(settle(ann, 1, kAccept), Code::kInvalidRecordState);
     EXPECT_EQ(describe().lag(), 2);
     call_controller(group_call(GroupCall::DELETE)).value();

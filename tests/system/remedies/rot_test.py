@@ -238,8 +238,9 @@ class StandaloneTest(RotCase):
         flip(self.objects(b"topic-1-0")[0], b"topic-1-0")
         self.running.start()
         self.accept()
-        worked = self.cli("work", "kafka/jobs", "--until-idle", "100ms", "--", "sh", "-c", "cat; echo")
-        self.assertEqual(worked.split(), lines_of("topic", 0) + lines_of("topic", 2))
+        words = ("work", "kafka/jobs", "--until-idle", "100ms", "--", "sh", "-c", "cat; echo")
+        worked = run(*words, controller=self.controller)
+        self.assertEqual((worked.code, worked.out.split()), (1, lines_of("topic", 0) + lines_of("topic", 2)))
         self.running.terminate()
         self.assertRegex(Path(self.running.log_path).read_text(), "dropped unfinished records .* deleted=20 ")
 
