@@ -77,7 +77,7 @@ set_property(TEST system.telemetry APPEND PROPERTY ENVIRONMENT "EXAMPLES=${CMAKE
 millrace_system_test(data cli/data_test.py)
 millrace_system_test(read cli/read_test.py)
 millrace_system_test(scaling server/scaling_test.py)
-millrace_system_test(position cli/position_test.py)
+millrace_system_test(position SPLIT cli/position_test.py)
 millrace_system_test(seek cli/seek_test.py)
 millrace_system_test(group cli/group_test.py)
 millrace_system_test(mirror SPLIT mirror/streams_test.py)

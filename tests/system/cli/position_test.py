@@ -9,6 +9,7 @@ import subprocess
 import unittest
 from pathlib import Path
 
+from lib import tiers
 from lib.harness import PATIENCE_S, SystemTest, run, spawn, wait_for
 from lib.rest_client import Rest
 
@@ -69,32 +70,6 @@ class CompletenessTest(PositionCase):
             error = self.refused_everywhere("s/t:0.0@0", "does not cover all keys", 400)
             self.assertEqual(len(self.lines("read", "s/t", "--from", re.search(r"use (s/t:\S+)", error)[1])), 59)
         self.assertCountEqual(self.lines("read", "s/t"), keys)
-
-    def test_a_group_names_the_finished_segments_of_a_merge(self):
-        self.begin(2)
-        self.write("k1 short", *(f"k2 {number:01000}" for number in range(1000)))
-        self.lines("stream", "scale", "s/t", "--segments", "1")
-        self.write("k1 merged")
-        self.lines("group", "create", "s/g", "t")
-
-        def segments_of_the_group():
-            group = json.loads(self.lines("group", "describe", "s/g", "--output", "json")[0])
-            return [one["id"] for reader in group["readers"] for one in reader["segments"]]
-
-        # The pipe holds the reader inside segment 1.
-        with spawn("read", "s/t", "--group", "g", controller=self.at, stdout=subprocess.PIPE, bufsize=0) as reader:
-            printed = bytearray()
-            wait_for(
-                lambda: printed.extend(reader.stdout.read(4096)) or segments_of_the_group() == [1],
-                "the end of segment 0",
-                pause_s=0.05,
-            )
-            reader.terminate()
-            printed.extend(reader.stdout.read())
-        position = self.lines("group", "checkpoint", "s/g")[-1]
-        self.assertRegex(position, r"^s/t:0\.0@16,0\.1@\d+~[0-9a-f]{12}$")
-        rest = self.lines("read", "s/t", "--from", position)
-        self.assertCountEqual(printed.decode().splitlines() + rest, self.lines("read", "s/t"))
 
 
 class HistoryTest(PositionCase):
@@ -172,6 +147,7 @@ class HistoryTest(PositionCase):
         self.assertEqual(behind.communicate(timeout=PATIENCE_S)[0], b"new1\n")
         self.assertEqual(self.lines("read", "s/t", "--from", "@" + self.path("behind")), ["new2"])
 
+    @tiers.second
     def test_a_transaction_from_before_a_restore_does_not_commit(self):
         def begin():
             pipes = {"stdin": subprocess.PIPE, "stderr": subprocess.PIPE}
@@ -192,10 +168,11 @@ class HistoryTest(PositionCase):
         self.assertEqual(early.returncode, 1)
         fresh, known = begin()
         self.assertIn(b"open", status(known).out)
-        self.assertIn("unknown", status(lost).out.decode() + status(lost).err)
+        self.refused(status(lost), 1, "has no transaction")
         fresh.communicate(b"fresh\n", timeout=PATIENCE_S)
         wait_for(lambda: self.lines("read", "s/t") == ["kept", "fresh"], "the commit", pause_s=0.1)
 
+    @tiers.second
     def test_a_mirror_notices_a_restored_source_whose_last_bytes_are_the_same(self):
         second = self.server("--containers", "2", name="second").controller
         mirror = ("mirror", "--from", self.at, "--streams", "s/t")

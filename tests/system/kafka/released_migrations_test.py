@@ -109,6 +109,10 @@ class PositionsTest(ArchiveCase):
             1,
             "use shop/merged:0.0@120,0.1@80088",
         )
+        # The group has finished segment 0, whose successor waits.
+        complete = self.cli_json("group", "checkpoint", "shop/indexer")["positions"][0]
+        self.assertRegex(complete, r"^shop/merged:0\.0@120,0\.1@80088~[0-9a-f]{12}$")
+        check("group", "--from", complete)
         check("bookmark", "--bookmark", "whole")
         check("partial", "--bookmark", "partial")
         check("group", "--group", "indexer")

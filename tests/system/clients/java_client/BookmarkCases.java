@@ -147,7 +147,7 @@ final class BookmarkCases {
         equal(List.of("first"), output());
     }
 
-    /** A position omits a merged segment that waits, even if its last predecessor lies two scales ahead. */
+    /** A position names the finished predecessor of a merge, even if the other one lies two scales ahead. */
     void positionsOfAConnector() {
         Segments segments = client.segments();
         client.streams().scale(in, List.of(new SegmentId(0)), List.of(new KeyRange(0, 0.5), new KeyRange(0.5, 1)));
@@ -157,11 +157,12 @@ final class BookmarkCases {
         List<SegmentId> merging =
                 List.of(halves.get(0).id(), segments.current(in).get(1).id());
         client.streams().scale(in, merging, List.of(new KeyRange(0, 0.75)));
-        Position position = new Position(in, Map.of(slow, 0L));
-        equal(Map.of(halves.get(1), 0L, segments.current(in).get(0), 0L), segments.at(position));
+        Position position = segments.positionOf(in, Map.of(slow, 0L), null);
+        equal(new Position(in, Map.of(halves.get(0).id(), 0L, slow, 0L)), position);
+        equal(Map.of(halves.get(0), 0L, halves.get(1), 0L), segments.at(position));
 
         client.streams().seal(in);
-        equal(position, segments.positionOf(in, position.offsets(), null));
+        equal(position, segments.positionOf(in, Map.of(slow, 0L), null));
         equal(client.streams().tail(in), segments.positionOf(in, Map.of(), null));
     }
 

@@ -258,13 +258,15 @@ final class Cases {
     }
 
     void partialPosition() {
-        streams.create(stream, StreamConfig.of(2));
+        streams.create(stream, StreamConfig.of(1));
+        streams.scale(stream, List.of(new SegmentId(0)), split(0, 1, 2));
+        Position halves = streams.tail(stream);
         Position head = streams.head(stream);
-        Position partial = Position.parse(stream + ":0.0@0");
+        Position partial = Position.parse(stream + ":1.1@0");
         try (EventWriter writer = client.writer(stream)) {
             writer.write("k2", bytes("unread"));
         }
-        streams.scale(stream, List.copyOf(head.offsets().keySet()), split(0, 1, 1));
+        streams.scale(stream, List.copyOf(halves.offsets().keySet()), split(0, 1, 1));
         GroupName group = new GroupName(stream.scope(), stream.stream());
         refused(Code.INVALID_ARGUMENT, () -> client.reader(partial));
         refused(Code.INVALID_ARGUMENT, () -> client.reader(head, partial));
@@ -273,7 +275,7 @@ final class Cases {
         refused(
                 Code.INVALID_ARGUMENT,
                 () -> client.groups().create(group, GroupConfig.of(stream).from(partial)));
-        equal(Position.parse(stream + ":0.0@0,0.1@14"), client.segments().positionOf(stream, partial.offsets(), null));
+        equal(Position.parse(stream + ":1.1@0,1.2@14"), client.segments().positionOf(stream, partial.offsets(), null));
 
         Position foreign = new Position(stream, head.offsets(), ~head.history());
         refused(Code.FAILED_PRECONDITION, () -> client.reader(foreign));
@@ -281,7 +283,7 @@ final class Cases {
                 Code.FAILED_PRECONDITION,
                 () -> client.groups().create(group, GroupConfig.of(stream).from(foreign)));
         try (SegmentReader reader = client.segmentReader(stream)) {
-            reader.add(List.of(new SegmentSpan(new SegmentId(1), 0, 14)), span -> foreign.history());
+            reader.add(List.of(new SegmentSpan(SegmentId.of(1, 2), 0, 14)), span -> foreign.history());
             refused(Code.FAILED_PRECONDITION, () -> reader.poll(Driver.PATIENCE));
         }
         client.groups().create(group, GroupConfig.of(stream));

@@ -285,10 +285,10 @@ final class GroupCases {
             List<String> events = write(stream);
             rescale(stream, 1);
             events.addAll(write(stream));
-            Supplier<Set<SegmentId>> active =
-                    () -> groups.describe(group).positions().get(0).offsets().keySet();
-            List<String> read = readUntil(texts -> active.get().size() == 1, quick);
-            equal(1, active.get().iterator().next().epoch());
+            List<String> read = readUntil(texts -> groups.describe(group).readers().get("quick") == 0, quick);
+            equal(
+                    Set.of(SegmentId.of(1, 1), SegmentId.of(1, 2)),
+                    groups.describe(group).positions().get(0).offsets().keySet());
             read.addAll(readUntil(texts -> read.size() + texts.size() == events.size(), quick, slow));
             sameByKey(events, read);
         }
@@ -300,11 +300,11 @@ final class GroupCases {
         List<String> events = new ArrayList<>();
         for (StreamName which : List.of(stream, other)) {
             rescale(which, 2);
-            Position upperHalf = new Position(which, Map.of(SegmentId.of(1, 2), 0L));
             write(which);
             rescale(which, 1);
             write(which);
             streams.seal(which);
+            Position upperHalf = client.segments().positionOf(which, Map.of(SegmentId.of(1, 2), 0L), null);
             try (EventReader reader = client.reader(upperHalf)) {
                 events.addAll(Cases.take(reader, Integer.MAX_VALUE));
             }

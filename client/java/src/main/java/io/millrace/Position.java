@@ -77,12 +77,12 @@ public record Position(StreamName stream, Map<SegmentId, Long> offsets, int hist
     }
 
     @Override
-    public boolean equals(@Nullable Object other) {
+    public final boolean equals(@Nullable Object other) {
         return other instanceof Position that && stream.equals(that.stream) && offsets.equals(that.offsets);
     }
 
     @Override
-    public int hashCode() {
+    public final int hashCode() {
         return Objects.hash(stream, offsets);
     }
 
