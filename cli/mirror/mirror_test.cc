@@ -109,7 +109,7 @@ TEST_F(Mirror, AnInstanceThatWakesUpDoesNotMissEpochsThatAnotherHasCopied) {
         process.node.pause();
     }
     copy_for(30s, {});
-    must(from.truncate(kStream, must(to.tail(kStream))));
+    must(from.truncate(kStream, {kStream, must(to.tail(kStream)).offsets}));
     world.run_for(1s);
     for (Process* process : slow) process->node.resume();
     world.run_for(30s);

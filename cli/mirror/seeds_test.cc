@@ -104,7 +104,7 @@ private:
 
     Task<Result<void>> truncate_like(client::StreamAdmin& limit) {
         MR_CO_TRY(const Position tail, co_await limit.tail(kStream));
-        co_return co_await sites_.from.truncate(kStream, tail);
+        co_return co_await sites_.from.truncate(kStream, {kStream, tail.offsets});
     }
 
     Task<Result<void>> move_group() {

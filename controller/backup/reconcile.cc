@@ -509,13 +509,14 @@ private:
         }
     }
 
-    void end_history(const StreamName& name, records::StreamRecord& record, const records::EpochRecord& last) {
+    void end_history(const StreamName& name, records::StreamRecord& record, const records::EpochRecord& last,
+                     std::uint64_t nonce) {
         store::HistoryEnd end;
         for (const stream::Segment& one : store::to_segments(last.segments())) {
             const auto segment = segments_.find(segment_name(name, one.id));
             end[one.id] = segment == segments_.end() ? 0 : segment->second.length;
         }
-        store::end_history(record, end, random_.next());
+        store::end_history(record, end, nonce);
     }
 
     // `last_valid` is empty for a rebuilt stream, whose earlier histories are unknown.
@@ -559,7 +560,8 @@ private:
                  "a seal or scale after the copy of the metadata is undone, in " + counted(unsealed, "segment"));
         }
         if (is_whole()) recovered.complete_ms = std::max(recovered.complete_ms, kCompleteToTheEnd);
-        if (last_valid) end_history(name, history.record(), *last_valid);
+        const std::uint64_t nonce = random_.next();
+        if (last_valid) end_history(name, history.record(), *last_valid, nonce);
         follow_truncations(name, history);
         history.list_prelude([&](const stream::Segment& one) {
             const SegmentState& segment = segments_.at(segment_name(name, one.id));
@@ -568,7 +570,7 @@ private:
         keep_scope(name.scope);
         result_.nodes.erase(store::retired_path(name).node);
         // With a new nonce, the ids of earlier transactions are unknown. Their recorded outcomes may no longer be true.
-        history.write(name, random_.next(), result_.nodes);
+        history.write(name, nonce, result_.nodes);
         result_.streams.push_back(std::move(recovered));
     }
 
