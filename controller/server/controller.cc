@@ -194,6 +194,7 @@ public:
         transactions_.stop();
         tables_.stop();
         co_await stores_.segments->close();
+        co_await facts_.close();
         co_await retention_segments_->close();
         co_await retention_feed_->close();
         co_await transactions_feed_->close();

@@ -24,11 +24,15 @@ constexpr std::chrono::seconds kSubscribersLimit{15};
 
 Task<Result<std::string>> NodeFacts::call(Endpoint node, std::string method, std::string body,
                                           std::chrono::seconds limit) {
-    const std::unique_ptr<rpc::Channel> channel = rpc_.channel(std::move(node));
-    Result<std::string> reply =
-        co_await channel->call(std::move(method), std::move(body), Deadline::after(runtime_.clock, limit));
-    co_await channel->close();
-    co_return reply;
+    if (is_closed_) co_return Error{ErrorCode::kClosed, "the controller is stopping"};
+    std::unique_ptr<rpc::Channel>& channel = channels_[node.to_string()];
+    if (!channel) channel = rpc_.channel(std::move(node));
+    co_return co_await channel->call(std::move(method), std::move(body), Deadline::after(runtime_.clock, limit));
+}
+
+Task<void> NodeFacts::close() {
+    is_closed_ = true;
+    for (const auto& [address, channel] : channels_) co_await channel->close();
 }
 
 Task<Result<records::PartitionsReply>> NodeFacts::describe(records::PartitionsRequest request) {

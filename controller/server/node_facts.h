@@ -2,8 +2,12 @@
 //
 // Gets retention's facts from the nodes that have them: one call describePartitions to each node with partitions of the
 // topic, and the subscribing queues from any node that runs queues (docs/formats/topic-cuts.md).
-// Thread rule: one executor. Lifetime: the arguments outlive it, and it outlives its calls.
+// Thread rule: one executor. Lifetime: the arguments outlive it, and it outlives its calls and close().
 #pragma once
+
+#include <map>
+#include <memory>
+#include <string>
 
 #include "controller/retention/topic_facts.h"
 #include "controller/server/controller.h"
@@ -21,6 +25,8 @@ public:
     Task<Result<records::KafkaGroups>> find_queues(std::string scope, std::uint64_t topic_id) override;
     // Serves kDescribePartitionsMethod.
     Task<Result<std::string>> answer(std::string body);
+    // Ends the calls to other nodes.
+    Task<void> close();
 
 private:
     Task<Result<records::PartitionsReply>> ask_node(cluster::NodeId node, records::PartitionsRequest request);
@@ -29,6 +35,8 @@ private:
     const Runtime runtime_;
     rpc::Rpc& rpc_;
     const ControllerOptions& options_;
+    std::map<std::string, std::unique_ptr<rpc::Channel>> channels_;  // by address
+    bool is_closed_ = false;
 };
 
 }  // namespace millrace::controller

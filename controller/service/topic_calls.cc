@@ -71,8 +71,8 @@ bool is_from_mirror(const StreamRecord& record, const TopicRequest& request) {
 }
 
 // Applies the rules by which a request's settings affect the limits beyond their own values.
-void adjust_limits(StreamRecord& record, const TopicRequest& request, TopicSettings& settings) {
-    records::TopicRecord& topic = *record.mutable_topic();
+void adjust_limits(const StreamRecord& record, const TopicRequest& request, TopicSettings& settings) {
+    const records::TopicRecord& topic = record.topic();
     const TopicSettings before = store::settings_of(topic);
     const auto named = [&request](std::string_view limit) {
         return std::ranges::count(request.settings(), limit, &TopicRequest::Change::name) > 0;
@@ -82,17 +82,12 @@ void adjust_limits(StreamRecord& record, const TopicRequest& request, TopicSetti
         // Kafka's tools replace all settings without knowing these.
         if (request.replace_settings() && !named(limit) && before.contains(limit)) settings[limit] = before.at(limit);
     }
-    // A replacement must repeat every setting that stays, so only its changes count.
-    const auto is_set = [&](const char* limit) {
-        return named(limit) && (!request.replace_settings() || number_of(before, limit) != number_of(settings, limit));
-    };
-    // Kafka's tools have no other way to end a size for the whole topic.
-    if (is_set(kPartitionSizeSetting) && settings.contains(kPartitionSizeSetting) &&
-        !limits_in(settings).partition_bytes && !named(kWholeSizeSetting))
+    // Kafka's tools have no other way to end a size for the whole topic. A replacement must repeat every setting that
+    // stays, so only its changes count.
+    const bool is_repeated = request.replace_settings() && !limits_in(before).partition_bytes;
+    if (named(kPartitionSizeSetting) && settings.contains(kPartitionSizeSetting) &&
+        !limits_in(settings).partition_bytes && !is_repeated && !named(kWholeSizeSetting))
         store::lift_limit(settings, topic, kWholeSizeSetting);
-    for (const char* const limit : kLimitSettings) {
-        if (is_set(limit)) store::set_carried_over(topic, limit, false);
-    }
     for (const TopicRequest::Change& change : request.settings()) {
         const auto* const limit = std::ranges::find(kLimitSettings, std::string_view{change.name()});
         if (change.lifts() && limit != kLimitSettings.end()) store::lift_limit(settings, topic, *limit);

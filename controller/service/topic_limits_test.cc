@@ -131,14 +131,18 @@ TEST_F(Limits, AnOldSizeWaitsForTheUpgradeAndThenKeepsWhatIsStored) {
     EXPECT_EQ(kept_after_rounds(), (Sizes{3000, 100}));
 }
 
-TEST_F(Limits, ASizeThatIsSetAgainDoesNotRise) {
+TEST_F(Limits, AnOldSizeAppliesAtOnceOnlyIfItIsLowered) {
     cluster_.level = 5;
     make(1);
-    set_policy(kSize, 1000);
+    set_policy(kSize, 1000, 2500);
     write_each({3000});
     cluster_.level = 6;
-    change({{kWholeSizeSetting, "1000"}}).value();
-    EXPECT_EQ(kept_after_rounds(), Sizes{1000});
+    const auto carried_over = [this] { return cluster_.record(name_)->topic().limits().carried_over(); };
+    change({{kWholeSizeSetting, "2000"}}).value();
+    EXPECT_EQ(carried_over().size(), 2);
+    change({{kWholeSizeSetting, "900"}}).value();
+    EXPECT_THAT(carried_over(), testing::ElementsAre(kMaxSizeSetting));
+    EXPECT_EQ(kept_after_rounds(), Sizes{900});
 }
 
 TEST(OldLimits, BecomeIndependentOnes) {

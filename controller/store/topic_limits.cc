@@ -145,7 +145,8 @@ void change_settings(StreamRecord& record, const TopicSettings& settings) {
     records::TopicRecord& topic = *record.mutable_topic();
     const TopicSettings before = settings_of(topic);
     for (const char* const limit : kLimitSettings) {
-        if (number_of(before, limit) != number_of(settings, limit)) set_carried_over(topic, limit, false);
+        // Without the mark, a higher limit could delete what the lower one keeps.
+        if (number_of(settings, limit) < number_of(before, limit)) set_carried_over(topic, limit, false);
     }
     if (settings != before) topic.set_settings_version(topic.settings_version() + 1);
     put_topic_settings(topic, settings);

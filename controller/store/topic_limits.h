@@ -25,7 +25,7 @@ Result<void> finish_limits(records::StreamRecord& record, bool may_stay);
 // These require the present form.
 bool is_carried_over(const records::TopicRecord& topic, std::string_view limit);
 void set_carried_over(records::TopicRecord& topic, std::string_view limit, bool is_carried);
-// Replaces the settings, and updates the stream's policy. A limit with a new value is not carried over.
+// Replaces the settings, and updates the stream's policy. A limit stays carried over unless it is lowered or removed.
 void change_settings(records::StreamRecord& record, const TopicSettings& settings);
 // Changes the limits for the bounds in which `policy` differs from `shown`. No policy at all lifts every limit.
 void change_policy(records::StreamRecord& record, const std::optional<stream::RetentionPolicy>& shown,
