@@ -34,6 +34,13 @@ protected:
         world.run_for(time);
         kill(process);
     }
+    // The target's metadata can take a second for each write.
+    void wait_until_copied() {
+        for (int polls = 0; !difference(true).empty(); ++polls) {
+            ASSERT_LT(polls, 300) << difference(true);
+            world.run_for(100ms);
+        }
+    }
     void copy_a_while() { copy_for(5s, {}); }
     void remove_from(client::StreamAdmin& side) {
         must(side.seal(kStream));
@@ -76,7 +83,9 @@ TEST_F(Mirror, CopyRefusesOtherChangesUntilItIsFinished) {
                               .retention = {RetentionPolicy::By::kMilliseconds, 1000, 0}};
     must(write(user.from, 100, 10));
     must(from.update_configuration(kStream, config));
-    copy_for(1s, {});
+    Process& process = start();
+    wait_until_copied();
+    kill(process);
     const Position head = must(to.head(kStream));
     const Position tail = must(to.tail(kStream));
     EXPECT_EQ(must(to.configuration(kStream)).retention, config.retention);
@@ -120,7 +129,7 @@ TEST_F(Mirror, AppendsNothingAfterTheFinish) {
     const auto grows = [this] {
         Process& process = start();
         must(write(user.from, 1, 10));
-        world.run_for(1100ms);
+        wait_until_copied();
         finish_without_source();
         const Position tail = must(to.tail(kStream));
         must(write(user.from, 1, 10));
