@@ -7,6 +7,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "common/metadata/tree_rules.h"
 #include "common/telemetry/log.h"
 #include "controller/backup/metadata_copy.h"
 #include "controller/store/bookmark_store.h"
@@ -166,6 +167,10 @@ TEST_F(ReconcileTest, AStreamForgetsItsOldestHistories) {
     ASSERT_EQ(histories.ended_size(), 2);
     EXPECT_EQ(histories.ended(1).id(), 4u);
     EXPECT_EQ(histories.current(), 5u);
+
+    record.set_copied_from(std::string(metadata::kMaxValueBytes - 2000, 'x'));
+    store::end_history(record, end, 6);
+    EXPECT_LE(record.ByteSizeLong(), metadata::kMaxValueBytes);
 }
 
 TEST_F(ReconcileTest, StateOfOneMomentHasNoFindings) {

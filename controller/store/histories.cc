@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "controller/store/histories.h"
 
+#include "common/metadata/tree_rules.h"
+
 #include <algorithm>
 #include <utility>
 
@@ -23,7 +25,12 @@ void set_history_end(records::EndedHistory& history, const HistoryEnd& end) {
 
 void store_histories(records::Histories histories, records::StreamRecord& record) {
     auto& ended = *histories.mutable_ended();
-    while (histories.ByteSizeLong() > kHistoriesBytesMax) {
+    // A restored server must start even if the record is almost full, and it adds a few numbers for transactions.
+    constexpr std::size_t kSpareBytes = 1024;
+    record.clear_histories();
+    const std::size_t used = std::min(record.ByteSizeLong() + kSpareBytes, metadata::kMaxValueBytes);
+    const std::size_t room = std::min(kHistoriesBytesMax, metadata::kMaxValueBytes - used);
+    while (!ended.empty() && histories.ByteSizeLong() > room) {
         const auto oldest = std::find_if_not(ended.begin(), ended.end(), is_followed);
         ended.erase(oldest == ended.end() ? ended.begin() : oldest);
     }

@@ -18,7 +18,7 @@ namespace millrace::controller::store {
 // The lengths of a stream's newest segments.
 using HistoryEnd = std::map<SegmentId, std::int64_t>;
 
-// The record has room for this much beside the largest epoch. A stream forgets its oldest histories beyond it.
+// A stream forgets its oldest histories beyond this size, or earlier if its record has no room.
 inline constexpr std::size_t kHistoriesBytesMax = 64 * 1024;
 
 // Whether a mirror gives the stream the bytes of a source at the same positions.
