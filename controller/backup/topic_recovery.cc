@@ -52,6 +52,15 @@ void fill_gaps(LowerBounds& lows, const FoundPartitions& found) {
     }
 }
 
+// A lost partition began only after the last segment in which a lower one had its keys.
+StreamEpoch first_epoch_with(double low, StreamEpoch earliest, const FoundPartitions& found) {
+    for (const auto& [id, partition] : found) {
+        if (partition.keys.low < low && partition.segment_keys.high > low)
+            earliest = std::max(earliest, next(id.epoch()));
+    }
+    return earliest;
+}
+
 }  // namespace
 
 Result<void> follow_partitions(records::StreamRecord& record, const FoundPartitions& found, std::uint32_t containers) {
@@ -93,7 +102,8 @@ Result<void> follow_partitions(records::StreamRecord& record, const FoundPartiti
             continue;
         }
         if (!names.contains(index)) {
-            names[index] = SegmentId::of(static_cast<std::int32_t>(record.next_number()), born);
+            names[index] =
+                SegmentId::of(static_cast<std::int32_t>(record.next_number()), first_epoch_with(low, born, found));
             record.set_next_number(record.next_number() + 1);
         }
         records::PartitionRecord& partition = *topic.add_partitions();
