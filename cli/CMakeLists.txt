@@ -27,8 +27,8 @@ millrace_library(cli
     render/event_printer.cc render/group_description.cc render/heatmap_svg.cc render/heatmap_text.cc
     render/heatmap_view.cc render/recovery_report.cc render/saved_file.cc render/table_entries.cc render/text_table.cc
     render/top_view.cc render/write_progress.cc run.cc settings_options.cc terminal.cc transfer/acknowledgements.cc
-    transfer/atomic_write.cc transfer/group_read.cc transfer/last_events.cc transfer/program_output.cc
-    transfer/outage.cc transfer/queue_watch.cc transfer/queue_work.cc transfer/stream_read.cc
+    transfer/atomic_write.cc transfer/group_read.cc transfer/last_events.cc transfer/outage.cc
+    transfer/program_output.cc transfer/queue_watch.cc transfer/queue_work.cc transfer/stream_read.cc
     transfer/stream_write.cc transfer/write_run.cc
   USES access auth base bookie client cluster config controller events frontend http http_client inspect keyvalue_rocksdb limits load log
     migrate mirror mirror_kafka mirror_registry model node node_process os process proto rest rpc rpc_grpc runtime runtime_asio schema security settings store
