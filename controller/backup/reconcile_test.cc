@@ -681,6 +681,7 @@ TEST(ElasticRecovery, KeepsEachSegmentInItsPartition) {
             if (seed % 3 != 0) EXPECT_TRUE(preludes_fit_segments(recovered.cluster, kName));
             if (!is_whole) continue;
             EXPECT_EQ(store::partition_keys(record.topic()), store::partition_keys(live.record(kName)->topic()));
+            EXPECT_EQ(record.topic().growths_size(), live.record(kName)->topic().growths_size()) << "barriers";
             EXPECT_EQ(recovered.cluster.current(kName), live.current(kName));
         }
     }

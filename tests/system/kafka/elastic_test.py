@@ -15,6 +15,7 @@ from confluent_kafka.admin import AdminClient, NewPartitions
 
 from lib import tiers
 from lib.harness import MILLRACE, PATIENCE_S, run, wait_for
+from lib.http_events import Stream
 from lib.kafka import KafkaCase, kcat
 from lib.nodes import needs_zookeeper
 from lib.raw_frames import Connection, Refused
@@ -295,7 +296,7 @@ class KeyOrderTest(ElasticCase):
         self.cli("write", "kafka/jobs", "--key-field", 1, stdin=keyed_lines(begin, end))
 
     def test_readers_and_a_queue_get_old_records_first(self):
-        self.kafka_server()
+        server = self.kafka_server()
         self.create_topic("jobs", 1)
         self.cli("group", "create", "kafka/workers", "--stream", "jobs", "--share", "--order", "key")
         for step, partitions in enumerate((2, 3, 3)):
@@ -303,6 +304,7 @@ class KeyOrderTest(ElasticCase):
             self.cli("stream", "update", "kafka/jobs", "--partitions", partitions)
         for options in ((), ("--group", "readers")):
             self.assert_each_key_in_order(self.cli("read", "kafka/jobs", "-n", 138, *options).splitlines(), 138)
+        self.assert_each_key_in_order(Stream(Rest(server.http), "jobs", scope="kafka").texts(limit=7), 138)
         log = Path(self.path("worked"))
         log.touch()
         words = ["work", "kafka/workers", "--controller", self.controller, "--parallel", "4"]
