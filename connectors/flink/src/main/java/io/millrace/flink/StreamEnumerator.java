@@ -25,7 +25,7 @@ final class StreamEnumerator implements SplitEnumerator<Split, Planner.State>, P
 
     private final SplitEnumeratorContext<Split> context;
     private final Settings settings;
-    private final Checkpointing checkpointing;
+    private Checkpointing checkpointing;
     private final Planner.@Nullable State restored;
     private @Nullable MillraceClient client;
     /** Null if the start has failed. Flink then still delivers some calls, until it has replaced the enumerator. */
@@ -63,6 +63,8 @@ final class StreamEnumerator implements SplitEnumerator<Split, Planner.State>, P
     /** Waits for the server, so that even the first checkpoint has a position. */
     @Override
     public void start() {
+        // Flink can restore the enumerator before it gives the job's checkpoint coordinator to the context.
+        checkpointing = Checkpointing.of(context, settings);
         StreamName stream = settings.stream();
         boolean keepsOrder = settings.get(MillraceOptions.KEY_ORDER);
         if (checkpointing.mode() == MillraceOptions.Checkpoints.UNALIGNED && keepsOrder) {
