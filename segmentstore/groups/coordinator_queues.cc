@@ -47,7 +47,9 @@ std::size_t Coordinator::room_for_locks(const GroupKey& key, const Queue& queue)
 }
 
 bool Coordinator::has_spare_room(const GroupKey& key, const Queue& queue) const {
-    return room_of(budget_, key, queue).for_ids > 0;
+    // New transactional ids are refused first, so a quarter of their room stays free.
+    const Budget::Room room = room_of(budget_, key, queue);
+    return room.for_ids > (room.room - room.for_ids) / 2;
 }
 
 bool Coordinator::is_log_full() const {

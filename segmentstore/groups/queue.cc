@@ -145,7 +145,7 @@ void Queue::set_backlog(std::uint64_t key, const Backlog& backlog) {
 }
 
 void Queue::remember_dead(DeadRange range) {
-    if (!has_accounts_ || dead_.size() >= kDeadRangesMax) return;
+    if (!has_accounts_) return;
     add_dead_range(dead_, range);
     add_dead_range(change_.dead, range);
 }

@@ -157,7 +157,7 @@ public:
 
     // A lock that was given in another order may have overtaken any record, so none is ready until it ends.
     bool awaits_older_locks() const { return settings_.is_ordered && queue_.locked(order()) < queue_.locked(); }
-    // Without spare memory, the queue remembers no more dead records, and lets no more records fail if many have.
+    // Without spare memory, the queue forgets its oldest dead records, and lets no more records fail if many have.
     void set_spare_memory(bool has_spare) { has_spare_memory_ = has_spare; }
     bool has_too_many_failed() const;
     // How many records could be locked now.

@@ -11,6 +11,10 @@ namespace {
 
 // The headers that every letter has.
 constexpr std::size_t kLetterHeadBytes = 512;
+// A queue remembers so many ranges of dead records, however short memory is.
+constexpr std::size_t kDeadRangesAnyway = 1024;
+// Forgetting moves all other ranges.
+constexpr std::size_t kForgottenAtOnce = 64;
 
 }  // namespace
 
@@ -22,7 +26,9 @@ void Window::count_dead(std::int64_t records) {
 
 void Window::finish_dead(std::int64_t first, std::int64_t end) {
     count_dead(end - first);
-    if (has_spare_memory_) queue_.remember_dead({first, end});
+    if (queue_.dead().size() >= (has_spare_memory_ ? kDeadRangesMax : kDeadRangesAnyway))
+        queue_.forget_dead_before(queue_.dead()[kForgottenAtOnce].first);
+    queue_.remember_dead({first, end});
     finish(first, end);
 }
 

@@ -470,6 +470,20 @@ TEST_F(QueueRules, NewRecordsWaitOnceFailedOnesHaveUsedTheSpareMemory) {
     }
 }
 
+TEST_F(QueueRules, WithoutSpareMemoryARetryBringsTheNewestDeadRecords) {
+    begin(3000, {});
+    window_->set_spare_memory(false);
+    for (std::vector<std::int64_t> poll; !(poll = take(500)).empty();) {
+        for (const std::int64_t offset : poll)
+            window_->settle(1, offset, offset + 1, offset % 2 == 0 ? Outcome::kAccept : Outcome::kReject, now_);
+    }
+    const std::int64_t retried = window_->retry(SIZE_MAX);
+    EXPECT_GT(retried, 900);
+    EXPECT_LE(retried, 1024);
+    EXPECT_EQ(queue_.head().dead, 1500 - retried);
+    EXPECT_EQ(take(1), std::vector<std::int64_t>{3001 - 2 * retried});
+}
+
 TEST_F(QueueRules, ThePauseBeginsAfterFiveDeliveriesAndGrows) {
     begin(1, {});
     for (const int seconds : {0, 0, 0, 0, 1, 2, 4, 8, 16, 30, 30}) {
