@@ -422,14 +422,18 @@ bool Sharing::is_overtaken(const Part& part, const LiveQueue& queue) const {
 }
 
 void Sharing::acknowledge(Part& part) {
+    // Kafka ignores the verdicts before the group's start, such as those for the second copy of a finished record.
+    // In key order, a worker must learn that its key has moved on.
+    const std::int64_t start = part.queue->settings().is_ordered ? 0 : part.queue->oldest_unfinished();
     for (const auto& [first, last, types] : part.batches) {
         for (auto type = types.begin(); type != types.end();) {
             const auto other = std::find_if(type, types.end(), [&](std::int8_t one) { return one != *type; });
             const std::int64_t from = first + (type - types.begin());
             const std::int64_t end = other == types.end() ? last + 1 : first + (other - types.begin());
             const auto outcome = static_cast<LiveQueue::Outcome>(*std::exchange(type, other));
+            const std::int64_t due = end - (outcome == LiveQueue::Outcome::kRenew ? from : std::max(from, start));
             if ((outcome == LiveQueue::Outcome::kRenew && !part.queue->settings().may_renew) ||
-                (part.queue->settle(holder_, from, end, outcome) < end - from && outcome != LiveQueue::Outcome::kGap)) {
+                (part.queue->settle(holder_, from, end, outcome) < due && outcome != LiveQueue::Outcome::kGap)) {
                 part.acknowledged = {Code::kInvalidRecordState,
                                      "the member does not hold or may not renew a record; if its lock has expired, "
                                      "raise the group's share.record.lock.duration.ms"};

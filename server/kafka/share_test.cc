@@ -196,6 +196,18 @@ TEST_F(KafkaShares, RaiseThePaceUnlessAWorkersTimeGrowsWithItsRecords) {
     EXPECT_THAT(work(bob, 6, 0s, 2s), Each(::testing::Le(4u)));
 }
 
+TEST_F(KafkaShares, IgnoreAVerdictBeforeTheStartWithoutOrder) {
+    begin({});
+    write({"a1", "b1", "c1"});
+    Sharer ann = worker("ann");
+    EXPECT_EQ(take(ann).size(), 3u);
+    for (const std::int64_t offset : {0, 2}) EXPECT_EQ(settle(ann, offset, kAccept), Code::kNone);
+    EXPECT_EQ(settle(ann, 0, kRelease), Code::kNone);
+    EXPECT_EQ(settle(ann, 0, kRenew), Code::kInvalidRecordState);
+    EXPECT_EQ(settle(ann, 2, kAccept), Code::kInvalidRecordState);
+    EXPECT_THAT(take(ann), IsEmpty());
+}
+
 TEST_F(KafkaShares, NameADeletedTopicAsUnknownById) {
     begin({});
     write({"a1"});

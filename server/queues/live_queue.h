@@ -96,6 +96,8 @@ public:
     Failure failure() const;
     std::size_t ready() const;
     bool has_locks(Holder holder) const { return is_open() && queue_->has_locks(holder); }
+    // The oldest unfinished offset. REQUIRES: is_open().
+    std::int64_t oldest_unfinished() const { return queue_->start(); }
     // The queue then learns of a truncation only from the cache of topics, so refresh that before take().
     bool is_in_prelude() const {
         // A lock or a dead letter may outlive its record, and lie before the prelude's start.
