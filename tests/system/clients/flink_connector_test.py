@@ -319,6 +319,9 @@ class ReleasedTest(FlinkCase):
     def test_a_savepoint_commits_its_transactions_and_goes_on(self):
         for savepoint in map(Path, of_this_tier(files_of_releases("savepoint"))):
             data = unpack(savepoint.with_name("clients.tar.xz"), self.directory)
+            # The server has moved. After a restore, it would commit no transaction of the savepoint.
+            for origin in Path(data).glob("origin-*"):
+                origin.unlink()
             server = Server(data, "--config", savepoint.with_name("clients.conf"))
             self.addCleanup(server.close)
             lines = Lines(server.start().controller, "flink", segments=None)
