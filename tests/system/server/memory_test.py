@@ -103,7 +103,8 @@ class Loads:
     def fill_queue(self, partitions, records, size):
         self.command("stream", "create", "m/jobs", "--partitions", partitions)
         locks = "share.record.lock.duration.ms=3600000"
-        self.command("group", "create", "m/work", "jobs", "--share", "--dead-letters", "failed", "--set", locks)
+        options = ("--share", "--order", "none", "--dead-letters", "failed", "--set", locks)
+        self.command("group", "create", "m/work", "jobs", *options)
         self.command("bench", "write", "m/jobs", "--events", records, "--size", size)
 
     def take(self, count):
