@@ -5,6 +5,7 @@ import time
 
 from lib import tiers
 from lib.harness import PATIENCE_S, run, wait_for
+from lib.nodes import needs_zookeeper
 from lib.topic_mirror import Side
 from lib.topic_retention import (
     EACH_SECOND,
@@ -327,6 +328,31 @@ class AgeTest(RetentionCase):
             self.side.change(topic, "retention.ms", str(1000 * limit_s))
             shrunk(self.side, topic, 1)
             self.assert_holds(topic, [b"new"])
+
+
+@tiers.second
+@needs_zookeeper
+class ClusterTest(RetentionCase):
+    def test_the_facts_and_a_subscribing_queue_come_from_other_nodes(self) -> None:
+        self.running.kill()
+        nodes = self.kafka_cluster(*EACH_SECOND, "--kafka-scope", "shop", count=2)
+        self.cli("scope", "create", "shop")
+        self.side = Side(self.brokers)
+        self.side.create("t", 2, {"retention.bytes": "20000"})
+        self.cli("group", "create", "shop/jobs", "--stream", "t", "--share", "--subscriber")
+        for partition in range(2):
+            write(self.side, "t", values(range(100)), partition)
+        self.pass_rounds()
+        self.assertEqual([len(consumed(self.side, "t", partition)) for partition in range(2)], [100, 100])
+        self.cli("group", "reset", "shop/jobs", "--to", "tail")
+        for partition in range(2):
+            self.assert_newest(shrunk(self.side, "t", 30, partition), 100, 19)
+
+        def count(metric: str) -> float:
+            found = [nodes.series(number, metric) for number in nodes.nodes]
+            return sum(value for one in found for series, value in one.items() if "describePartitions" in series)
+
+        self.assertGreater(count("millrace_rpc_calls_total"), count("millrace_rpc_errors_total"))
 
 
 @tiers.night
