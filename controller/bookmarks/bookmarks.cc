@@ -25,12 +25,21 @@ bool same_entries(const List& a, const List& b) {
     return std::ranges::equal(a, b, {}, bytes, bytes);
 }
 
+using BookmarkPositions = google::protobuf::RepeatedPtrField<records::BookmarkPosition>;
+
+// A controller below level 6 stores no histories, and the level may rise between two attempts of a commit.
+BookmarkPositions without_histories(BookmarkPositions positions) {
+    for (records::BookmarkPosition& position : positions) position.clear_history();
+    return positions;
+}
+
 // Only one program holds a version, so a commit that has named it with the same contents was an attempt of this one.
 bool has_decided(const records::BookmarkRecord& record, const records::BookmarkRequest& request) {
     return record.decided() != 0 && record.decided() == request.version().number() &&
            record.current().nonce() == request.version().nonce() &&
            same_entries(record.transactions(), request.transactions()) &&
-           same_entries(record.positions(), request.positions()) && !MR_MUTANT("bookmarks.repeat_is_refused");
+           same_entries(without_histories(record.positions()), without_histories(request.positions())) &&
+           !MR_MUTANT("bookmarks.repeat_is_refused");
 }
 
 // Changes with each open and commit, but is of no use for a commit.
@@ -130,9 +139,7 @@ Task<Result<StoredBookmark>> Bookmarks::fence(StoredBookmark bookmark, std::uint
 }
 
 Task<Result<records::BookmarkReply>> Bookmarks::commit(Request request) {
-    if (!streams_.allows(feature::kHistories)) {
-        for (records::BookmarkPosition& position : *request.mutable_positions()) position.clear_history();
-    }
+    if (!streams_.allows(feature::kHistories)) *request.mutable_positions() = without_histories(request.positions());
     MR_CO_TRY(const BookmarkKey key, check_request(request));
     MR_CO_TRY(std::optional<StoredBookmark> bookmark, co_await store_.load(key));
     const records::BookmarkVersion version = request.version();
