@@ -126,6 +126,17 @@ protected:
     QueueReply taken_;
 };
 
+TEST_F(WorkerCalls, FindTheQueueThatHasTheMemoryForItsLargeRecord) {
+    options_.memory_bytes = 1 << 20;
+    begin({}, 24);
+    for (std::int32_t index = 0; index < 24; ++index) write({std::string(50'000, 'a')}, index);
+    const MonotonicTime until = world_.now() + 6s;
+    for (std::size_t taken = 0; taken < 24; taken += take().size()) {
+        ASSERT_LT(world_.now(), until) << taken;
+        world_.run_for(10ms);
+    }
+}
+
 TEST_F(WorkerCalls, ReturnARecordWithoutCountingIt) {
     begin({{"share.delivery.count.limit", "1"}});
     write({"a1"});

@@ -25,8 +25,12 @@ Task<Failure> step_in_queue(QueueService& service, Subrequest& subrequest, Queue
     if (taker != 0 && queue->is_open()) (void)queue->follow_partition();
     if (taker != 0 && queue->ready() == 0) {
         queue->notify();
-        co_await queue->wait_for(subrequest, subrequest.clock().now() + std::chrono::seconds{1},
-                                 [&] { return queue->ready() > 0 || queue->is_current(); });
+        const MonotonicTime began = subrequest.clock().now();
+        const auto has_read = [&] { return queue->ready() > 0 || queue->is_current(); };
+        co_await queue->wait_for(subrequest, began + std::chrono::milliseconds{50}, has_read);
+        // While queues wait for the memory of large records, another one is likely to be ready first.
+        if (service.record_memory.waiting() == 0)
+            co_await queue->wait_for(subrequest, began + std::chrono::seconds{1}, has_read);
         if (queue->ready() == 0) co_return queue->failure();
     }
     container::Dependency on;

@@ -56,7 +56,17 @@ std::optional<QueueName> ReadyQueues::next(Loop& loop) {
     const QueueName& name = *by_partition_.at(last_);
     // The queue may have ended, and its successor must be observed too.
     Failure ignored;
-    (void)open(loop, name, ignored);
+    const QueueHandle queue = open(loop, name, ignored);
+    if (!queue || queue->ready() > 0 || queue->failure()) return name;
+    // Its record may need the memory that a ready one of another queue holds, so that one goes first.
+    queue->use();
+    auto other = ready_.upper_bound(last_);
+    for (std::ptrdiff_t left = std::min(std::ssize(ready_), kCountedQueuesMax); left > 0; --left, ++other) {
+        if (other == ready_.end()) other = ready_.begin();
+        const QueueName& candidate = *by_partition_.at(*other);
+        const QueueHandle running = service_.queues_on(loop).find(LiveQueues::key_of(candidate));
+        if (running && running->ready() > 0) return candidate;
+    }
     return name;
 }
 
