@@ -33,6 +33,8 @@ public final class Transaction implements AutoCloseable {
         }
     }
 
+    private static final Duration PING_PAUSE_MAX = Duration.ofSeconds(150);
+
     private final Loop loop;
     private final TransactionCalls calls;
     private final UUID id;
@@ -219,7 +221,9 @@ public final class Transaction implements AutoCloseable {
     }
 
     private void pingAfter(Duration pause) {
-        if (!closed) nextPing = loop.thread.schedule(this::ping, pause.toNanos(), TimeUnit.NANOSECONDS);
+        // If another client commits the transaction, as in Flink, only the next ping frees this object.
+        long nanos = Math.min(pause.toNanos(), PING_PAUSE_MAX.toNanos());
+        if (!closed) nextPing = loop.thread.schedule(this::ping, nanos, TimeUnit.NANOSECONDS);
     }
 
     private void ping() {
