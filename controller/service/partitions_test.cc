@@ -307,6 +307,16 @@ TEST_F(Partitions, ShortenTheirPreludesWithEachTruncation) {
     EXPECT_FALSE(exists(old[0].id));
 }
 
+TEST_F(Partitions, BeginBehindTheSegmentsAtWhoseEndsTheHeadWaits) {
+    make_stream(2);
+    rescale(cluster_, kElastic, 1, 1, 2);
+    write_to_open_segments(cluster_);
+    const std::vector<stream::Segment> old = now();
+    ASSERT_TRUE(partition(1).ok());
+    cluster_.truncate(kElastic, {{old[0].id.value, 160}, {old[1].id.value, 80}, {old[2].id.value, 16}});
+    EXPECT_EQ(kOffsetAfterPrelude - described().partitions(0).start_offset(), 64);
+}
+
 TEST_F(Partitions, ListPreludesOfSeveralPages) {
     cluster_.segments.changed = nullptr;  // it would parse the large record for each segment
     cluster_.create(kElastic, 2100);

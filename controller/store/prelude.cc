@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "common/runtime/mutant.h"
+#include "controller/store/cuts.h"
 #include "controller/store/partitions.h"
 #include "controller/store/values.h"
 
@@ -132,26 +133,42 @@ Task<Result<std::int64_t>> PreludeList::bytes_after(int partition, SegmentId seg
     co_return kOffsetAfterPrelude - one.offset() - (at - one.begin());
 }
 
+namespace {
+
+// The head waits at the ends of segments for a merge or a barrier, so the oldest kept ones may have no bytes left.
+Task<Result<std::int64_t>> bytes_from_head(PreludeList& list, int partition, std::vector<stream::CutEntry> kept) {
+    for (const stream::CutEntry& one : kept) {
+        MR_CO_TRY(const std::int64_t left, co_await list.bytes_after(partition, one.segment.id, one.offset));
+        MR_CO_TRY(const std::int64_t behind, co_await list.bytes_after(partition, one.segment.id, INT64_MAX));
+        if (left > behind) co_return left;
+    }
+    co_return 0;
+}
+
+}  // namespace
+
 Task<Result<void>> shorten_prelude(StreamStore& store, StreamName name, records::TopicRecord& topic, stream::Cut head) {
     if (!topic.has_prelude()) co_return ok();
     const PartitionIndex index{topic};
-    // A partition's oldest segment that the head has not passed is one of the head's own.
-    std::map<int, stream::CutEntry> oldest;
-    for (const stream::CutEntry& entry : head.entries()) {
-        if (index.is_in_prelude(entry.segment)) oldest.emplace(index.of(entry.segment), entry);
+    MR_CO_TRY(SharedStream stored, co_await store.load_shared(name));
+    MR_CO_TRY(const std::vector<stream::Segment> kept, co_await kept_segments(store, name, std::move(stored), head));
+    std::map<SegmentId, std::int64_t> offsets;
+    for (const stream::CutEntry& entry : head.entries()) offsets[entry.segment.id] = entry.offset;
+    std::map<int, std::vector<stream::CutEntry>> own;
+    for (const stream::Segment& segment : kept) {
+        if (index.is_in_prelude(segment)) own[index.of(segment)].push_back({segment, offsets[segment.id]});
     }
+    const bool has_passed_all = own.empty();
     PreludeList list{store, std::move(name), topic};
     for (int number = 0; number < topic.partitions_size(); ++number) {
-        Result<std::int64_t> left = 0;
-        if (const auto entry = oldest.find(number); entry != oldest.end())
-            left = co_await list.bytes_after(number, entry->second.segment.id, entry->second.offset);
+        const Result<std::int64_t> left = co_await bytes_from_head(list, number, std::move(own[number]));
         // A damaged list must not stop truncations, which are the way to get rid of it.
         if (!left && left.error().is(ErrorCode::kCorrupt)) continue;
         if (!left) co_return left.error();
         records::PartitionRecord& partition = *topic.mutable_partitions(number);
         partition.set_prelude_bytes(std::min(partition.prelude_bytes(), *left));
     }
-    if (oldest.empty()) topic.clear_prelude();
+    if (has_passed_all) topic.clear_prelude();
     co_return ok();
 }
 
