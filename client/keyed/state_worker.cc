@@ -86,6 +86,8 @@ private:
             if (!found || *found == Outcome::kEndOfStream || now >= end || !inbox().wait(end - now)) return found;
         }
         Result<void> done = load();
+        // A store answers so at once for a table that it has lost, and a retry would spin without a sign.
+        if (!done && done.error().is(ErrorCode::kInternal)) return done.error();
         if (done) MR_TRY_VOID(handle());
         if (done && core_->is_commit_due()) done = block_on<void>(client_.home, [this] { return core_->commit(); });
         if (!done && !is_worth_retry(done.error())) return done.error();
