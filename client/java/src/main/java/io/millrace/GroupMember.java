@@ -282,7 +282,7 @@ final class GroupMember implements Core.Drain {
         List<GroupUpdate> updates = new ArrayList<>();
         left = leaving;
         if (left) return updates;
-        if (state.distances.containsKey("#state")) {
+        if (state.distances.containsKey(Marker.STATE_MARK)) {
             throw new MillraceException(
                     Code.FAILED_PRECONDITION,
                     "reader group " + replica.group + " is marked for C++ workers with state, whose states would lack"

@@ -17,6 +17,7 @@ import java.util.regex.Pattern;
 record Marker(String reader, String session, long number) {
     private static final Pattern KEY = Pattern.compile("([^#]*)#bookmark\\.(0|[1-9]\\d{0,19})\\.(0|[1-9]\\d{0,17})");
     private static final String GROUP_MARK = "#marked";
+    static final String STATE_MARK = "#state";
 
     static List<Marker> all(GroupState state) {
         List<Marker> markers = new ArrayList<>();
@@ -45,12 +46,19 @@ record Marker(String reader, String session, long number) {
     }
 
     static GroupUpdate groupMark() {
-        return new GroupUpdate.SetDistance(GROUP_MARK, GroupState.DISTANCE_MIN, Map.of(), Map.of());
+        return entry(GROUP_MARK);
     }
 
-    /** Returns the updates that restart a group, and keep its mark. */
+    /** Returns the updates that restart a group, and keep its marks. */
     static List<GroupUpdate> restart(GroupState before, GroupUpdate first) {
-        return isGroupMarked(before) ? List.of(first, groupMark()) : List.of(first);
+        List<GroupUpdate> updates = new ArrayList<>(List.of(first));
+        if (isGroupMarked(before)) updates.add(groupMark());
+        if (before.distances.containsKey(STATE_MARK)) updates.add(entry(STATE_MARK));
+        return updates;
+    }
+
+    private static GroupUpdate entry(String name) {
+        return new GroupUpdate.SetDistance(name, GroupState.DISTANCE_MIN, Map.of(), Map.of());
     }
 
     boolean belongsTo(Lease lease) {
@@ -58,7 +66,7 @@ record Marker(String reader, String session, long number) {
     }
 
     GroupUpdate addition() {
-        return new GroupUpdate.SetDistance(key(), GroupState.DISTANCE_MIN, Map.of(), Map.of());
+        return entry(key());
     }
 
     GroupUpdate removal() {
