@@ -4,6 +4,7 @@
 #include "segmentstore/store/segment_store.h"
 
 #include <algorithm>
+#include <limits>
 #include <utility>
 
 #include "common/runtime/crossing.h"
@@ -415,6 +416,8 @@ Task<std::optional<std::int64_t>> SegmentStoreImpl::length_of(std::string segmen
         const ContainerHandle& serving = shard.containers().find(id);
         if (!serving) co_return std::nullopt;
         const container::InfoOutcome info = serving->info(segment);
+        // A shelved segment is sealed, so it has lost nothing. Its exact length would cost a read of the storage.
+        if (info.status == container::Status::kNotRecalled) co_return std::numeric_limits<std::int64_t>::max();
         if (info.status != container::Status::kOk) co_return std::nullopt;
         co_return info.length;
     };

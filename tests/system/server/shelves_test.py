@@ -91,6 +91,19 @@ class ShelvesTest(SystemTest):
             with contextlib.suppress(FileNotFoundError):
                 self.assertNotIn(b" epoch-0", path.read_bytes())
 
+    def test_a_position_in_a_shelved_segment_fits_after_a_restore(self):
+        self.at = self.server(*QUICK)
+        self.cli("scope", "create", "s")
+        self.cli("stream", "create", "s/sealed")
+        self.cli("write", "s/sealed", stdin=b"first\nsecond\n")
+        self.cli("read", "s/sealed", "--count", "1", "--save-position", self.path("position"))
+        self.cli("stream", "seal", "s/sealed")
+        self.add_raw_segments()
+        self.at.kill()
+        Path(self.at.directory, "restored").touch()
+        self.at.start()
+        self.assertEqual(self.cli("read", "s/sealed", "--from", "@" + self.path("position")), b"second\n")
+
     def test_each_request_reaches_a_shelved_segment_and_its_bytes_count_for_the_scope(self):
         limits = self.path("limits")
         Path(limits).write_text("s stored=1GB\n")
