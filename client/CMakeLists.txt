@@ -3,29 +3,26 @@
 # client: the C++ client library: event writer, event reader, stream manager; public headers in include/millrace.
 millrace_library(client
   SOURCES access/connector.cc access/login.cc access/profile.cc access/tokens.cc batch/batch.cc
-    bookmark/bookmark_calls.cc bookmark/bookmark_manager.cc bridge/contact_log.cc bridge/drains.cc
-    bridge/fork.cc bytes/byte_reader.cc
-    bytes/byte_segment.cc bytes/byte_writer.cc client.cc control/controller_client.cc control/controller_list.cc
-    control/controllers.cc group/balance.cc group/bookmarking.cc
-    group/calls.cc group/codec.cc group/config.cc group/duties.cc group/feed.cc
-    group/frontier.cc group/group_admin.cc group/group_history.cc group/group_manager.cc group/group_reader.cc
-    group/inbox.cc group/leases.cc
-    group/lost_streams.cc group/member.cc
-    group/plan.cc group/replay_limits.cc group/replica.cc group/state.cc group/time_windows.cc group/versioned.cc
-    schemas/schema_calls.cc
-    keyed/slot_format.cc keyed/state_table.cc keyed/state_worker.cc keyed/worker_core.cc
-    queue/queue_calls.cc
-    reader/beyond_head.cc reader/consumer.cc reader/event_reader.cc reader/handover.cc reader/position.cc
-    reader/reader_core.cc reader/run_cutter.cc reader/segment_fetcher.cc reader/segment_graph.cc segment/append_connection.cc
-    segment/append_pool.cc segment/locations.cc segment/request_connection.cc segment/retry.cc segment/segment_link.cc
-    segment/segment_pool.cc state/revisioned_segment.cc state/state_log.cc streams/histories.cc streams/saved_position.cc
-    streams/segment_questions.cc streams/stream_admin.cc streams/stream_cut.cc streams/stream_manager.cc
-    streams/stream_storage.cc streams/topic_calls.cc
-    synchronizer/synchronizer.cc table/batcher.cc table/calls.cc table/iterator.cc table/layout.cc table/table_core.cc
-    table/table_manager.cc table/values.cc transaction/transaction_batches.cc transaction/transaction_calls.cc
-    transaction/transaction_core.cc transaction/transaction_id.cc transaction/transactional_writer.cc writer/block.cc writer/event_writer.cc
-    writer/large_event.cc writer/record_frames.cc writer/segment_writer.cc writer/staging.cc writer/successor_finder.cc
-    writer/time_notes.cc writer/topic_check.cc writer/writer_core.cc writer/writer_records.cc writer/writer_time.cc
+    bookmark/bookmark_calls.cc bookmark/bookmark_manager.cc bridge/contact_log.cc bridge/drains.cc bridge/fork.cc
+    bytes/byte_reader.cc bytes/byte_segment.cc bytes/byte_writer.cc client.cc control/controller_client.cc
+    control/controller_list.cc control/controllers.cc group/balance.cc group/bookmarking.cc group/calls.cc
+    group/codec.cc group/config.cc group/duties.cc group/feed.cc group/frontier.cc group/group_admin.cc
+    group/group_history.cc group/group_manager.cc group/group_reader.cc group/inbox.cc group/leases.cc
+    group/lost_streams.cc group/member.cc group/plan.cc group/replay_limits.cc group/replica.cc group/state.cc
+    group/time_windows.cc group/versioned.cc keyed/slot_format.cc keyed/state_table.cc keyed/state_worker.cc
+    keyed/worker_core.cc queue/queue_calls.cc reader/beyond_head.cc reader/consumer.cc reader/event_reader.cc
+    reader/handover.cc reader/position.cc reader/reader_core.cc reader/run_cutter.cc reader/segment_fetcher.cc
+    reader/segment_graph.cc schemas/schema_calls.cc segment/append_connection.cc segment/append_pool.cc
+    segment/locations.cc segment/request_connection.cc segment/retry.cc segment/segment_link.cc
+    segment/segment_pool.cc state/revisioned_segment.cc state/state_log.cc streams/histories.cc
+    streams/saved_position.cc streams/segment_questions.cc streams/stream_admin.cc streams/stream_cut.cc
+    streams/stream_manager.cc streams/stream_storage.cc streams/topic_calls.cc synchronizer/synchronizer.cc
+    table/batcher.cc table/calls.cc table/iterator.cc table/layout.cc table/table_core.cc table/table_manager.cc
+    table/values.cc transaction/transaction_batches.cc transaction/transaction_calls.cc
+    transaction/transaction_core.cc transaction/transaction_id.cc transaction/transactional_writer.cc writer/block.cc
+    writer/event_writer.cc writer/large_event.cc writer/record_frames.cc writer/segment_writer.cc writer/staging.cc
+    writer/successor_finder.cc writer/time_notes.cc writer/topic_check.cc writer/writer_core.cc
+    writer/writer_records.cc writer/writer_time.cc
   USES base config runtime runtime_asio model wire transport rpc rpc_grpc proto tls)
 target_include_directories(millrace_client PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}/include)
 if(NOT MILLRACE_SANITIZER)

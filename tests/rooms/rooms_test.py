@@ -43,6 +43,8 @@ CONTROLLER_ORDER = (
 EXCEPTIONS = {
     ("common/cluster/records.h", "proto/records/cluster.pb.h"),
     ("common/load/rates.cc", "proto/records/overview.pb.h"),
+    # Only programs that use Asio anyway include this header.
+    ("client/include/millrace/asio.h", "boost"),
 }
 
 # Headers of libraries and of the kernel: (header pattern, paths that may include it). Tests may include all of them.
@@ -336,7 +338,8 @@ def problems(root):
                 target = included.group(1)
                 if not is_test(name):
                     for prefix, banned in FORBIDDEN:
-                        if name.startswith(prefix) and target.startswith(banned) and (name, target) not in EXCEPTIONS:
+                        is_excepted = (name, target) in EXCEPTIONS or (name, target.split("/")[0]) in EXCEPTIONS
+                        if name.startswith(prefix) and target.startswith(banned) and not is_excepted:
                             yield f"{where}: {prefix} may not include {target}"
                     if all(path.startswith("controller/") for path in (name, target)) and is_against_order(
                         name, target
