@@ -13,6 +13,8 @@ constexpr std::string_view kMarkerInfix = "#bookmark.";
 constexpr const char* kGroupMark = "#marked";
 // The group's readers have a partner, without which nobody may recover their stays.
 constexpr const char* kStateMark = "#state";
+// The partner's name follows. A reset drops this one.
+constexpr std::string_view kPartnerMark = "#state/";
 constexpr std::size_t kRecoveredAtOnceMax = 100;
 constexpr Millis kBookmarkRetryPause{200};
 
@@ -46,6 +48,12 @@ std::vector<Marker> markers_of(const State& state) {
     }
     for (Marker& one : all) one.has_ended |= one.number < latest.at(one.key.substr(0, one.key.find(kMarkerInfix)));
     return all;
+}
+
+std::optional<std::string> partner_mark(const State& state) {
+    const auto found = state.distances.lower_bound(std::string{kPartnerMark});
+    if (found == state.distances.end() || !found->first.starts_with(kPartnerMark)) return std::nullopt;
+    return found->first;
 }
 
 Membership membership_in(const State& state, std::int64_t number, std::string reader) {
@@ -120,6 +128,7 @@ Task<Result<void>> recover_ended_stays(ClientCore& client, Replica& replica, boo
             MR_CO_TRY_VOID(co_await ask_for_offsets(client, replica, "", {}));
             updates.emplace_back(RemoveReader{kGroupMark});
             updates.emplace_back(RemoveReader{kStateMark});
+            if (const auto mark = partner_mark(replica.state())) updates.emplace_back(RemoveReader{*mark});
         } else {
             co_return ok();
         }
@@ -138,6 +147,12 @@ Result<void> Bookmarking::check_join() const {
             "reader group " + group + " is marked for workers with state, whose states would lack the events " +
                 "that this reader takes. Use another group, or end that with `millrace group unmark " + group + "`"};
     }
+    if (const auto mark = partner_mark(state);
+        mark && partner_ && mark->substr(kPartnerMark.size()) != partner_->name()) {
+        return Error{ErrorCode::kFailedPrecondition, "the workers of group " + group + " keep their states in table " +
+                                                         mark->substr(kPartnerMark.size()) + ", and not in " +
+                                                         partner_->name() + ". Name that table, or reset the group"};
+    }
     if (!has_state && partner_ && !state.assigned.empty()) {
         return Error{ErrorCode::kFailedPrecondition,
                      "reader group " + group + " has readers without state. Stop them, or use another group"};
@@ -146,7 +161,10 @@ Result<void> Bookmarking::check_join() const {
 }
 
 void Bookmarking::add_join(Updates& updates) {
-    if (partner_) updates.emplace_back(SetDistance{kStateMark, kDistanceMin});
+    if (partner_) {
+        updates.emplace_back(SetDistance{kStateMark, kDistanceMin});
+        updates.emplace_back(SetDistance{std::string{kPartnerMark} + partner_->name(), kDistanceMin});
+    }
     updates.emplace_back(SetDistance{kGroupMark, kDistanceMin});
     updates.emplace_back(SetDistance{marker_prefix(lease_) + std::to_string(replica_.revision()), kDistanceMin});
 }

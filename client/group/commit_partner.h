@@ -12,6 +12,9 @@ class CommitPartner {
 public:
     virtual ~CommitPartner() = default;
 
+    // "SCOPE/TABLE". All readers of a group must have the same.
+    virtual std::string name() const = 0;
+
     // Stores all that a successor needs to complete the commit, without any visible effect.
     virtual Task<Result<void>> stage(Membership stay) = 0;
     // Follows the bookmark's commit. The events count as finished only afterwards.

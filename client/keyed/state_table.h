@@ -36,6 +36,7 @@ public:
     // Copies the changes for the next commit.
     Result<void> prepare(const std::vector<KeyState>& changes, EventEnd last_event);
 
+    std::string name() const override { return table_.layout().name.to_string(); }
     Task<Result<void>> stage(Membership stay) override;
     Task<Result<void>> apply() override;
     Task<Result<void>> recover(Stays stays) override;

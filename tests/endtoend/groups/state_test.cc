@@ -288,6 +288,9 @@ TEST(KeyedState, AGroupHasOnlyWorkersWithStateOrNone) {
     const auto other = test.run(client::group::Member::join(test.operator_process.core, kGroup, {}, true));
     ASSERT_FALSE(other.ok());
     EXPECT_THAT(other.error().detail(), HasSubstr("marked for workers with state"));
+    StateOptions mistyped = counting_options();
+    mistyped.table.table = "stats";
+    EXPECT_THAT(test.error_of(test.start_worker(mistyped)), HasSubstr("in table s/states, and not in s/stats"));
 }
 
 TEST(KeyedState, DecodesTheExampleOfItsFormatAndRefusesEveryFlippedBit) {
