@@ -131,6 +131,7 @@ Result<Retention> choose_retention(const PolicyWords& words, Retention current) 
 }
 
 Result<RetentionPolicy> apply_retention(const PolicyWords& words, RetentionPolicy policy) {
+    if (words.keep_at_most == "none") return wrong_policy("--keep-at-most 0 removes that limit");
     MR_TRY(const Retention type, choose_retention(words, policy.by));
     const bool is_new = type != policy.by;
     if (is_new) policy = {.by = type, .least = 0, .most = 0};
@@ -161,8 +162,10 @@ Result<RetentionPolicy> apply_retention(const PolicyWords& words, RetentionPolic
                                 : "a retention needs an amount above 0; --retention none keeps everything");
     }
     if (policy.most != 0 && policy.most < policy.least) {
-        return wrong_policy("--keep-at-most is less than --keep-at-least: " + spell_kept(policy.most, type) + " and " +
-                            spell_kept(policy.least, type));
+        return wrong_policy(
+            "--keep-at-most is less than --keep-at-least: " + spell_kept(policy.most, type) + " and " +
+            spell_kept(policy.least, type) +
+            (words.keep_at_least || names_amount ? "" : ", which is set already. Lower it too, with --retention"));
     }
     return policy;
 }
