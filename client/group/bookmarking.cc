@@ -15,6 +15,7 @@ constexpr const char* kGroupMark = "#marked";
 constexpr const char* kStateMark = "#state";
 // The partner's name follows. A reset drops this one.
 constexpr std::string_view kPartnerMark = "#state/";
+constexpr const char* kBegunMark = "#state.begun";
 constexpr std::size_t kRecoveredAtOnceMax = 100;
 constexpr Millis kBookmarkRetryPause{200};
 
@@ -128,6 +129,7 @@ Task<Result<void>> recover_ended_stays(ClientCore& client, Replica& replica, boo
             MR_CO_TRY_VOID(co_await ask_for_offsets(client, replica, "", {}));
             updates.emplace_back(RemoveReader{kGroupMark});
             updates.emplace_back(RemoveReader{kStateMark});
+            updates.emplace_back(RemoveReader{kBegunMark});
             if (const auto mark = partner_mark(replica.state())) updates.emplace_back(RemoveReader{*mark});
         } else {
             co_return ok();
@@ -214,6 +216,11 @@ bool Bookmarking::may_acquire() const {
     return bookmark_ && (!has_ended_markers_ || MR_MUTANT("bookmarks.acquire_before_recovery"));
 }
 
+void Bookmarking::add_beginning(Updates& updates) const {
+    if (partner_ && !replica_.state().distances.contains(kBegunMark))
+        updates.emplace_back(SetDistance{kBegunMark, kDistanceMin});
+}
+
 void Bookmarking::add_recovery(Updates& updates) {
     if (!recovery_) return;
     raise_offsets(replica_.state(), lease_.reader, recovery_->positions, updates);
@@ -236,6 +243,7 @@ Task<Result<std::vector<Position>>> Bookmarking::ask_for(std::vector<std::int64_
 CommitPartner::Stays Bookmarking::stays() const {
     CommitPartner::Stays known{membership_in(replica_.state(), replica_.revision(), lease_.reader)};
     for (const Marker& one : markers_of(replica_.state())) known.marked.push_back(one.number);
+    known.has_begun = replica_.state().distances.contains(kBegunMark);
     return known;
 }
 

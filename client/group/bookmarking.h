@@ -40,6 +40,8 @@ public:
     // has ended. REQUIRES: the lease holds.
     bool follow_state();
     bool may_acquire() const;
+    // Call this for a record that may acquire segments.
+    void add_beginning(Updates& updates) const;
     // Stores the offsets of ended stays, and removes their markers. The record must acquire no segment.
     void add_recovery(Updates& updates);
     // Removes the marker, if the record that leaves the group stores all that the bookmark has.

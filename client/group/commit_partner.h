@@ -25,6 +25,7 @@ public:
         std::vector<std::int64_t> marked{};  // the stays that have a marker
         std::vector<std::int64_t> ended{};   // those of them whose bookmarks are fenced
         std::vector<Position> committed{};   // by these bookmarks
+        bool has_begun = false;              // readers with this partner have taken segments since the last reset
     };
     // Completes the commits of ended stays, and drops what stays without a marker have left. It also runs before each
     // stay begins to read.

@@ -211,6 +211,7 @@ Result<Updates> Member::plan_inside() {
     // Any remaining future segments lie beyond the group's end.
     inbox_.set_at_end(state.active_count() == 0 && !freed && (state.future.empty() || duties_.start_examined()) &&
                       duties_.ends_examined());
+    if (bookmarking_ && acquires) bookmarking_->add_beginning(plan.updates);
     if (leaving_) {
         duties_.add_farewell(plan.updates);
         add_removal(state, name(), plan.updates);

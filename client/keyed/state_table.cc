@@ -172,7 +172,7 @@ Task<Result<void>> StateTable::remove(Slot& slot, std::vector<StagedBatch::Row> 
 Task<Result<void>> StateTable::recover(Stays stays) {
     // The list comes first. If the table is still bound to this generation afterwards, all others in it are older.
     MR_CO_TRY(std::vector<Slot> slots, co_await list_slots());
-    MR_CO_TRY_VOID(co_await check_binding(stays.state));
+    MR_CO_TRY_VOID(co_await check_binding(stays.state, stays.has_begun));
     const auto recover_one = [&](std::size_t i) { return recover_slot(slots[i], stays); };
     co_return co_await for_each_at_once(client_.runtime.executor, slots.size(), recover_one, kStateRequestsAtOnce);
 }
@@ -196,19 +196,28 @@ Task<Result<std::vector<StateTable::Slot>>> StateTable::list_slots() {
     co_return slots;
 }
 
-Task<Result<void>> StateTable::check_binding(Membership state) {
+Task<Result<void>> StateTable::check_binding(Membership state, bool has_begun) {
     const std::string own =
         "1 " + group_.to_string() + " " + to_hex(as_bytes(state.group_id)) + " " + std::to_string(state.generation);
     MR_CO_TRY(table::Batch row, table_.layout().batch({std::string{kBindingKey}}, own, TableVersion::absent()));
     MR_CO_TRY(const std::optional<TableEntry> stored, co_await table_.get(row));
+    const std::string table = table_.layout().name.to_string();
+    if (!stored && has_begun) {
+        co_return Error{ErrorCode::kFailedPrecondition,
+                        "table " + table + " has lost the states that belong to the position of group " +
+                            group_.to_string() + ". Reset the group"};
+    }
     if (!stored) MR_CO_TRY_VOID(co_await table_.put(std::move(row)));
     if (!stored || stored->value == own) co_return ok();
-    const std::string table = table_.layout().name.to_string();
-    co_return Error{ErrorCode::kFailedPrecondition,
-                    "table " + table + " holds the states of another group than " + group_.to_string() +
-                        ", or those from before its reset. Delete the table to start without states, or keep them "
-                        "with: millrace table remove " +
-                        table + " '" + std::string{kBindingKey} + "'"};
+    if (!stored->value.starts_with("1 " + group_.to_string() + " ")) {
+        co_return Error{ErrorCode::kFailedPrecondition, "table " + table + " holds the states of another group than " +
+                                                            group_.to_string() + ". Use another table"};
+    }
+    co_return Error{ErrorCode::kFailedPrecondition, "table " + table + " holds the states of group " +
+                                                        group_.to_string() +
+                                                        " from before its reset. Delete the table to start without "
+                                                        "states, or keep them with: millrace table remove " +
+                                                        table + " '" + std::string{kBindingKey} + "'"};
 }
 
 Task<Result<void>> StateTable::recover_slot(Slot& slot, const Stays& stays) {

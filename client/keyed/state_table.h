@@ -61,7 +61,7 @@ private:
     Task<Result<void>> remove(Slot& slot, std::vector<StagedBatch::Row> rows = {});
     Task<Result<void>> apply(Slot& slot, StagedBatch batch);
     Task<Result<std::vector<Slot>>> list_slots();
-    Task<Result<void>> check_binding(Membership state);
+    Task<Result<void>> check_binding(Membership state, bool has_begun);
     Task<Result<void>> recover_slot(Slot& slot, const Stays& stays);
 
     ClientCore& client_;

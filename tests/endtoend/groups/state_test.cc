@@ -277,6 +277,16 @@ TEST(KeyedState, AResetStopsTheWorkersUntilTheUserKeepsOrDeletesTheStates) {
     EXPECT_EQ(test.finish_and_check(), "");
 }
 
+TEST(KeyedState, AWorkerDoesNotGoOnWithoutTheStatesOfItsPosition) {
+    StateWorld test;
+    test.must(test.write(kFirst, 14));
+    GroupApp& first = test.start_worker();
+    test.world.run_for(5s);
+    test.leave(first);
+    test.must(client::table::delete_table(test.operator_process.core.controller, kStates));
+    EXPECT_THAT(test.error_of(test.start_worker()), HasSubstr("has lost the states"));
+}
+
 TEST(KeyedState, AGroupHasOnlyWorkersWithStateOrNone) {
     StateWorld test;
     GroupApp& plain = test.start_reader();
