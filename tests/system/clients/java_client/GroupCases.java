@@ -285,7 +285,8 @@ final class GroupCases {
             List<String> events = write(stream);
             rescale(stream, 1);
             events.addAll(write(stream));
-            List<String> read = readUntil(texts -> groups.describe(group).readers().get("quick") == 0, quick);
+            List<String> read =
+                    readUntil(texts -> groups.describe(group).readers().get("quick") == 0, quick);
             equal(
                     Set.of(SegmentId.of(1, 1), SegmentId.of(1, 2)),
                     groups.describe(group).positions().get(0).offsets().keySet());

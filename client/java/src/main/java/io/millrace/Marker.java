@@ -40,7 +40,7 @@ record Marker(String reader, String session, long number) {
                 .toList();
     }
 
-    /** Returns whether the group admits only readers with a bookmark. One of an older version leaves only its marker. */
+    /** Returns whether the group admits only readers with a bookmark. An older one leaves only its marker. */
     static boolean isGroupMarked(GroupState state) {
         return state.distances.containsKey(GROUP_MARK) || !all(state).isEmpty();
     }

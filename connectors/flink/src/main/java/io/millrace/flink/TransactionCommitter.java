@@ -57,8 +57,7 @@ final class TransactionCommitter implements Committer<TransactionCommitter.Prepa
     private IOException excuse(Prepared prepared, MillraceException failure) throws IOException {
         boolean unknown = failure.code() == MillraceException.Code.NOT_FOUND;
         if (!unknown && failure.code() != MillraceException.Code.FAILED_PRECONDITION) throw failure;
-        String lease = "The lease is " + settings.lease().toSeconds() + " s ('"
-                + MillraceOptions.LEASE.key() + "'). ";
+        String lease = "The lease is " + settings.lease().toSeconds() + " s ('" + MillraceOptions.LEASE.key() + "'). ";
         String advice = unknown
                 ? "If they were committed, as after a stop with a savepoint, set 'sink.lost-transaction' to"
                         + " 'skip-unknown'"
