@@ -121,7 +121,7 @@ class AppendTest(EventsCase):
         later = stream.writer()
         self.assertEqual(self.running.terminate(), 0)
         self.running = self.server(name="copy", ports=self.running.ports)
-        self.says("older copy", stream.page(position, 412))
+        self.says("events that were lost", stream.page(position, 412))
         self.says("older copy", stream.append(b"one", 412, writer=later, sequence=1))
         self.assertEqual(stream.append(b"three", 409, writer=writer, sequence=3)["next_sequence"], 2)
 
