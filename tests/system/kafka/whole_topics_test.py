@@ -12,7 +12,7 @@ from typing import Any
 from confluent_kafka import Producer, TopicPartition
 
 from lib import tiers
-from lib.harness import MILLRACE, PATIENCE_S, wait_for
+from lib.harness import MILLRACE, PATIENCE_S, run, wait_for
 from lib.http_events import Stream, json_lines
 from lib.kafka import kcat
 from lib.kafka_clients import ClientCase
@@ -173,7 +173,8 @@ class WholeTopicsTest(ClientCase):
         self.send([("k", "second")])
         self.assertEqual(self.read(), ["first", "second"])
         self.cli("stream", "update", "kafka/t", "--set", "retention.ms=7200000")
-        self.cli("stream", "truncate", "kafka/t", "--at", "tail", "--yes")
+        truncation = run("stream", "truncate", "kafka/t", "--at", "tail", "--yes", controller=self.controller)
+        self.refused(truncation, 1, "an open transaction of topic 't' keeps the records behind its first one")
 
     @tiers.second
     def test_a_topic_splits_and_grows_under_transactions_that_overlap(self) -> None:
