@@ -39,6 +39,14 @@ std::int64_t bytes_in_prelude(Record record) {
     return static_cast<std::int64_t>(wire::kEventHeaderBytes + size);
 }
 
+// Whether a cleaning or an accepted loss may have taken records behind the partition's start.
+bool may_have_holes(const container::Container& container, const container::Partition& partition) {
+    return std::ranges::any_of(partition.segments, [&](container::SegmentKey key) {
+        return topics::frames_of(*container.find(key)).front_times.cleaned_until.number() > 0 ||
+               !container.losses(key).empty();
+    });
+}
+
 }  // namespace
 
 Task<void> LiveQueue::ask() {
@@ -123,7 +131,7 @@ Failure LiveQueue::accept(const Result<ShareTerms>& terms) {
         counted_deleted_ = queue_->account().deleted;
         if (container_->may_use(feature::kQueueAccounts)) queue_->store_accounts();
         if (groups::QueueAccount account = queue_->account(); account.watched_from < 0) {
-            account.watched_from = view.end.number();
+            account.watched_from = may_have_holes(*container_, *view.partition) ? view.end.number() : 0;
             queue_->set_account(account);
         }
         window_.emplace(*queue_, terms->settings, coordinator_->now());
@@ -312,10 +320,7 @@ Result<void> LiveQueue::absorb(const topics::Fetched& fetched, groups::Window::R
     std::size_t expanded = 0;
     // A hole in a prelude may be older than the group, so it is logged as one record, but raises no alert.
     const bool is_prelude = partition().has_in_prelude(cursor);
-    const bool may_lack_records =
-        cleanings_ > 0 ||
-        std::ranges::any_of(container_->partitions().find(partition().name)->segments,
-                            [this](container::SegmentKey key) { return !container_->losses(key).empty(); });
+    const bool may_lack_records = may_have_holes(*container_, *container_->partitions().find(partition().name));
     // A cleaning or an accepted loss may have taken records before the window reached them. Those that were gone
     // before the queue began are none of its dead, but nothing tells them from the others, so they are only logged.
     const auto pass_cleaned = [&](std::int64_t until) {
