@@ -6,7 +6,6 @@ import re
 import shutil
 import signal
 import subprocess
-import unittest
 from pathlib import Path
 
 from lib import tiers
@@ -198,4 +197,4 @@ class HistoryTest(PositionCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    tiers.main()
