@@ -219,7 +219,8 @@ void LiveQueue::end_loan() {
 }
 
 void LiveQueue::catch_up(bool asks) {
-    must_ask_ = must_ask_ || asks;
+    // A member may have added the topic to the group again, which is not announced.
+    must_ask_ = must_ask_ || asks || refusal_;
     wanted_end_ = topics::PartitionView{*container_, partition().name}.end.number();
     wants_key_ = !is_open() || queue_->failed() > 0;
     has_fresh_old_keys_ = false;
