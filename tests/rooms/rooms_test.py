@@ -231,6 +231,8 @@ class Cmake:
             text = re.sub(r"#.*", "", text)
             for name in re.findall(r"\badd_library\(millrace_(\w+)", text):
                 self.folders.setdefault(folder, []).append(name)
+                for linked in re.findall(rf"\btarget_link_libraries\(millrace_{name} PUBLIC([^)]*)\)", text):
+                    self.uses[name] = re.findall(r"\bmillrace_(\w+)", linked)
             for kind, body in re.findall(r"\bmillrace_(library|test|bench)\(([^)]*)\)", text):
                 words = body.split()
                 name = words[0] if kind == "library" else f"{words[0]}:{kind}"
