@@ -73,7 +73,8 @@ TEST_F(StreamTime, ATruncationKnowsTheWrongClockOfAnotherNode) {
     restart_all();
     world_.run_for(70s);
     EXPECT_EQ(cut_for(before), head);
-    world_.run_for(1min);
+    // Another leader resumes the age clock at its last record, and so distrusts the clocks for five more minutes.
+    world_.run_for(5min);
     ASSERT_TRUE(writes_within(1min));
     EXPECT_EQ(cut_for(next_second()), tail().to_string());
 }
