@@ -40,8 +40,8 @@ protected:
     // Returns all that comes within some seconds, and that the worker does not hold already.
     Values take() {
         Values values;
-        for (int turn = 0; turn < 4; ++turn) {
-            // The fetch of a worker that holds locks does not wait.
+        for (int turn = 0; turn < 8; ++turn) {
+            // A new worker gets one record for each fetch, which does not wait while the worker holds locks.
             world_.run_for(400ms);
             for (const Delivery& one :
                  deliveries_of(call<ShareFetchResponse>(*worker_.client, worker_.fetch(partitions_)))) {

@@ -108,7 +108,7 @@ private:
         MR_CO_TRY_VOID(co_await admin.create_scope(kTopicStream.scope));
         // Retention follows the wall clock, which jumps by years.
         TopicConfig config{partitions_, {{"retention.ms", "-1"}}, {}, !random_.one_in(4)};
-        config.stream.min_segments = partitions_ * static_cast<std::int32_t>(random_.between(1, 3));
+        config.stream.min_segments = partitions_ * (is_plain_ && random_.one_in(2) ? 2 : 1);
         MR_CO_TRY_VOID(co_await (is_plain_
                                      ? admin.create_stream(kTopicStream, config.stream)
                                      : client::create_topic(client_, kTopicStream.scope, KafkaScene::kTopic, config)));
@@ -230,8 +230,12 @@ private:
             const auto member = co_await client::group::Member::join(client_, kReaders, {});
             while (member && !scene_.is_over) {
                 const auto next = member.value()->inbox().poll(client_.runtime.clock.uptime());
-                if (next && !next->ok()) break;
-                const bool has_event = next && (*next)->outcome == GroupReader::Outcome::kEvent;
+                if (!next) {
+                    member.value()->inbox().settle();
+                    continue;
+                }
+                if (!next->ok()) break;
+                const bool has_event = (*next)->outcome == GroupReader::Outcome::kEvent;
                 if (has_event) {
                     const std::string value{as_text((*next)->event.payload)};
                     members_.got(value);
