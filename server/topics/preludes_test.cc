@@ -165,6 +165,11 @@ protected:
         EXPECT_EQ(ask<pb::UpdateStreamStatus>("truncateStream", cut).status(), pb::UpdateStreamStatus::SUCCESS);
         world_.run_for(2s);
     }
+    // A truncation of version 0.6 could take bytes behind kept ones.
+    void make_hole(SegmentId id, std::int64_t position) {
+        const std::string segment = segment_name({"kafka", "t"}, id);
+        EXPECT_TRUE(world_.run([&] { return stores_.truncate(segment, position, Deadline::never()); }).ok());
+    }
     void call_later(std::chrono::seconds pause, const char* method, const google::protobuf::Message& body) {
         const rpc::Request request{proto::controller_method(method), body.SerializeAsString(), {}, {}};
         world_.spawn([this, pause, request]() -> Task<void> {
@@ -289,6 +294,7 @@ TEST_P(PreludeTest, SkipsTruncatedBytesAndStillReachesTheEnd) {
     for (std::size_t step = 0; step < 4; ++step) append(step % 2, "event");
     const std::int64_t start = convert();
     truncate_stream({{lengths_.begin()->first, 13}, {lengths_.rbegin()->first, 26}});
+    make_hole(lengths_.rbegin()->first, 26);
     EXPECT_EQ(list_offset(*client_, "t", kEarliestOffset).offset, start + 13);
     EXPECT_EQ(read_from(start + 13), (Records{{start + 25, "event"}}));
     EXPECT_EQ(reached_, kOffsetAfterPrelude);
@@ -324,7 +330,7 @@ TEST_P(PreludeTest, NamesTheBytesThatAreNoEvents) {
     append(0, "good");
     append(1, "a truncation cuts this event");
     const std::int64_t start = convert();
-    truncate_stream({{lengths_.begin()->first, 0}, {lengths_.rbegin()->first, 9}});
+    make_hole(lengths_.rbegin()->first, 9);
     EXPECT_EQ(read_from(start), (Records{{start + 11, "good"}}));
     EXPECT_EQ(code_, Code::kCorruptMessage);
 }
