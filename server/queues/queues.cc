@@ -27,10 +27,12 @@ Task<Failure> step_in_queue(QueueService& service, Subrequest& subrequest, Queue
         queue->notify();
         const MonotonicTime began = subrequest.clock().now();
         const auto has_read = [&] { return queue->ready() > 0 || queue->is_current(); };
-        co_await queue->wait_for(subrequest, began + std::chrono::milliseconds{50}, has_read);
-        // While queues wait for the memory of large records, another one is likely to be ready first.
-        if (service.record_memory.waiting() == 0)
-            co_await queue->wait_for(subrequest, began + std::chrono::seconds{1}, has_read);
+        // While queues wait for the memory of large records, another one is likely to be ready first, perhaps on
+        // another loop. This queue may only be about to join them.
+        for (const int limit_ms : {50, 1000}) {
+            if (service.record_memory.waiting() == 0)
+                co_await queue->wait_for(subrequest, began + std::chrono::milliseconds{limit_ms}, has_read);
+        }
         if (queue->ready() == 0) co_return queue->failure();
     }
     container::Dependency on;
