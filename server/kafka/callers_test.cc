@@ -131,8 +131,6 @@ TEST_P(KafkaCallers, GetExactlyWhatTheirRulesAllow) {
     expect<DeleteShareGroupOffsetsResponse>(readers, DeleteShareGroupOffsetsRequest{q, {{t}}});
     expect<ShareGroupHeartbeatResponse>(readers, ShareGroupHeartbeatRequest{q, "m", 0, {}, Values{t}});
     expect<ShareGroupDescribeResponse>(readers, ShareGroupDescribeRequest{{{q}}}, t);
-    // For a moment the queue remembers that its topic has left the group, and tools must ask again.
-    world_.run_for(1s);
     expect<DescribeShareGroupOffsetsResponse>(readers, DescribeShareGroupOffsetsRequest{{{q}}}, t);
 
     expect<FindCoordinatorResponse>(transactors, FindCoordinatorRequest{id, KeyType::kTransaction, {id}}, "", 1);
