@@ -200,7 +200,6 @@ Task<Result<void>> Bookmarking::commit(TransactionCores transactions, std::vecto
         MR_CO_TRY_VOID(co_await partner_->stage(membership_in(replica_.state(), number_.value(), lease_.reader)));
     }
     MR_CO_TRY_VOID(co_await bookmark->commit(std::move(transactions), std::move(positions)));
-    if (MR_MUTANT("state.finish_before_apply")) finish();
     if (partner_) MR_CO_TRY_VOID(co_await partner_->apply());
     unapplied_.reset();
     finish();

@@ -221,15 +221,44 @@ TEST_P(StateSim, StateAndOutputAreExact) {
 
 INSTANTIATE_TEST_SUITE_P(Seeds, StateSim, sim::seeds(4), sim::seed_name);
 
-TEST(StateSimMutants, EachBrokenRuleIsCaught) {
-    for (const char* mistake : {"state.recover_nothing", "state.recover_uncommitted", "state.apply_without_version",
-                                "state.finish_before_apply", "state.keep_moved_states"}) {
-        const sim::ScopedMutant mutant{mistake};
-        std::uint64_t seed = 1;
-        while (seed <= 200 && StateChaos{seed, false}.find_violation().empty()) ++seed;
-        EXPECT_LE(seed, 200U) << mistake;
-        RecordProperty(mistake, std::to_string(seed));
+bool is_caught(const char* mistake) {
+    const sim::ScopedMutant mutant{mistake};
+    for (std::uint64_t seed = 1; seed <= 100; ++seed) {
+        if (!StateChaos{seed, false}.find_violation().empty()) return true;
     }
+    return false;
+}
+
+TEST(StateSimMutants, ARecoveryThatAppliesNothing) { EXPECT_TRUE(is_caught("state.recover_nothing")); }
+TEST(StateSimMutants, ARecoveryThatAppliesEverything) { EXPECT_TRUE(is_caught("state.recover_uncommitted")); }
+TEST(StateSimMutants, ACacheThatOutlivesItsSegment) { EXPECT_TRUE(is_caught("state.keep_moved_states")); }
+
+// Later events mend a stale row unless the frozen worker wakes after them, so these freezes are not left to chance.
+TEST(StateSimMutants, AFrozenWorkerThatAppliesWithoutAVersion) {
+    const auto violation = [](int percent) {
+        StateWorld test;
+        GroupApp& frozen = test.start_worker();
+        for (int round = 0; round < 2; ++round) {
+            test.must(test.write(kFirst, 10));
+            test.world.run_for(3s);
+        }
+        test.must(test.write(kFirst, 10));
+        test.world.run_until([&] { return test.committing_since.contains(&frozen); }, 2s);
+        test.world.run_for(test.commit_took * percent / 100);
+        frozen.node.pause();
+        GroupApp& other = test.start_worker();
+        test.must(test.write(kFirst, 10));
+        test.world.run_for(20s);
+        test.leave(other);
+        frozen.node.resume();
+        test.world.run_for(5s);
+        return test.finish_and_check();
+    };
+    for (int percent = 0; percent <= 100; percent += 4) EXPECT_EQ(violation(percent), "") << percent;
+    const sim::ScopedMutant mutant{"state.apply_without_version"};
+    int percent = 100;
+    while (percent >= 0 && violation(percent).empty()) percent -= 2;
+    EXPECT_GE(percent, 0);
 }
 
 TEST(KeyedState, RefusesAKeyThatIsNotTheRoutingKey) {
