@@ -47,7 +47,7 @@ class CodecTest(unittest.TestCase):
     @tiers.second
     def test_the_client_with_all_old_versions_agrees(self):
         # Of the later calls, this client has only drafts, or schemas that omit whether a struct may be null.
-        self.compare("kafka-java3", lacking=[], last_key=66, last_code=127)
+        self.compare("kafka-java3", lacking=["DescribeGroups 6"], last_key=66, last_code=127)
 
     def test_the_page_lists_the_versions(self):
         page = (ROOT / "docs/protocol/kafka.md").read_text()

@@ -89,14 +89,15 @@ public final class CodecOracle {
             ApiKeys key = ApiKeys.forId(Integer.parseInt(call[1]));
             expect("a call", key.name, call[0]);
             short last = Short.parseShort(call[3]);
+            short known = (short) Math.min(last, key.messageType.requestSchemas().length - 1);
             for (short version = Short.parseShort(call[2]); version <= last; version++) {
-                if (key.messageType.requestSchemas()[version] == null) {
+                if (version > known || key.messageType.requestSchemas()[version] == null) {
                     System.out.println("lacks " + key.name + " " + version);
                     continue;
                 }
                 versions++;
                 for (int round = 0; round < rounds; round++) {
-                    request(key, version, last);
+                    request(key, version, known);
                     response(key, version);
                 }
             }
