@@ -42,8 +42,8 @@ void kafka_group_changes(ByteView input) {
     }
     if (queue.exists()) {
         Window window{queue, {.retry = Time{1}, .is_ordered = true, .dead_letters = "d"}, now};
-        std::int64_t cursor = 0;
-        for (std::int64_t offset = 0; offset < 20; offset += 2) window.offer(cursor, offset, {.key = as_bytes("k")});
+        Window::Read read;
+        for (std::int64_t offset = 0; offset < 20; offset += 2) window.offer(read, offset, {.key = as_bytes("k")});
         window.expire(now + std::chrono::hours{1});
         window.lock(window.choose(5, 1000), 1, now);
         for (const Change& next : {queue.take_change(), queue.whole()}) {
