@@ -48,10 +48,10 @@ class RecoveryTest(RemedyCase, ClusterCase):
     def report(self, *options):
         return self.json("admin", "recover", "--storage", self.lost.storage, "--dry-run", *options)
 
-    def recover(self, *node_options, recover_options=""):
+    def recover(self, *node_options, recover_options="", name="new"):
         """Takes the page's steps up to the start of the nodes, and returns the report."""
         settings = {"count": 2, "log": "built-in", "storage": self.lost.storage, "ensemble": self.lost.ensemble}
-        nodes = self.nodes = self.cluster(*self.options, *node_options, name="new", **settings)
+        nodes = self.nodes = self.cluster(*self.options, *node_options, name=name, **settings)
         commands = commands_of(*RECOVER).replace("admin recover", f"admin recover {recover_options}")
         report = run_commands(commands, {"zookeeper": nodes.zookeeper, "storage": nodes.storage})
         self.controller = nodes.start().controllers
@@ -137,12 +137,24 @@ class RecoveryTest(RemedyCase, ClusterCase):
         self.count()
         self.expect_gaps(STREAM, 200)
 
-    def test_a_topic_skips_offsets_with_the_old_disks_too(self):
+    def test_each_recovery_from_the_same_old_disks_skips_offsets(self):
+        def ends():
+            return [int(one["end_offset"]) for one in self.json("stream", "describe", STREAM)["topic"]["partitions"]]
+
         self.lose_a_topic()
+        backup = shutil.copytree(self.storage, self.path("backup"), ignore=shutil.ignore_patterns("reserve"))
         self.assertIn("whole logs go on at least 4294967296 higher", self.recover(recover_options=self.old_disks()))
         self.write()
         self.count()
         self.expect_gaps(STREAM, 200)
+        given_out = ends()
+
+        for number in self.nodes.nodes:
+            self.nodes.kill(number)
+        shutil.rmtree(self.storage)
+        shutil.copytree(backup, self.storage)
+        self.recover(recover_options=self.old_disks(), name="newer")
+        self.assertGreater(min(ends()), max(given_out))
 
     @tiers.night
     def test_a_cut_inside_a_batch_that_only_the_metadata_has_is_erased(self):
