@@ -154,13 +154,18 @@ class BookmarkTest(TableCase):
         def is_marked():
             return json.loads(lines.cli("bookmark", "describe", f"{lines.scope}/shared", "--output", "json"))["marked"]
 
-        first = self.start(lines, options)
+        same_id = options | {"$internal.pipeline.job-id": "1" * 32}
+        first = self.start(lines, same_id)
         lines.write(100)
         lines.check(first)
         self.assertIn("is marked by a Flink job", self.start(lines, options).failure())
         savepoint = first.savepoint()
         first.cancel()
         self.assertTrue(is_marked())
+        # One cluster takes a job id only once.
+        self.cluster = shared["flink"].cluster()
+        for other in (same_id, {"scan.start": "bookmark:shared"}):
+            self.assertIn("is marked by a Flink job", self.start(lines, other).failure())
         restored = self.start(lines, options | {RESTORE: savepoint})
         lines.write(100)
         lines.check(restored)

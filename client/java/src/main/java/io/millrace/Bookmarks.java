@@ -38,12 +38,20 @@ public final class Bookmarks {
 
     /** Returns a bookmark's positions, and fences nobody. Throws NOT_FOUND if it does not exist. */
     public List<Position> positions(BookmarkName name) {
-        return calls.completePositions(calls.call(
-                        "describeBookmark",
-                        BookmarkCalls.request(name.scope(), name.bookmark()).build(),
-                        Marks.Bookmark.parser(),
-                        controllers.normally)
-                .getPositionsList());
+        return calls.completePositions(describe(name).getPositionsList());
+    }
+
+    /** Returns whether the bookmark has a mark of {@link #open(BookmarkName, String)}. Throws NOT_FOUND as above. */
+    public boolean isMarked(BookmarkName name) {
+        return describe(name).getMarkStamp() != 0;
+    }
+
+    private Marks.Bookmark describe(BookmarkName name) {
+        return calls.call(
+                "describeBookmark",
+                BookmarkCalls.request(name.scope(), name.bookmark()).build(),
+                Marks.Bookmark.parser(),
+                controllers.normally);
     }
 
     /** Like {@link #positions} for one stream, in which the bookmark may have no position. */

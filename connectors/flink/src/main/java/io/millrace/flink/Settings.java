@@ -15,6 +15,7 @@ import java.time.Duration;
 import java.time.Instant;
 import java.time.OffsetDateTime;
 import java.time.format.DateTimeParseException;
+import java.util.UUID;
 import java.util.function.Function;
 import org.apache.flink.configuration.ConfigOption;
 import org.apache.flink.configuration.Configuration;
@@ -26,6 +27,9 @@ final class Settings implements Serializable {
     private static final long serialVersionUID = 1;
     private static final String BOOKMARK_PREFIX = "bookmark:";
     private static final Duration SHORT_LEASE = Duration.ofMinutes(10);
+
+    /** Travels in the job graph. It tells a job from an earlier one to which a deployment has given the same id. */
+    final String nonce = UUID.randomUUID().toString();
 
     private final Configuration options;
     private transient volatile boolean hasShortLease;
@@ -182,7 +186,18 @@ final class Settings implements Serializable {
     private Position positionOf(MillraceClient client, ConfigOption<String> option, BookmarkName name) {
         boolean isOwn = option == MillraceOptions.START && name.equals(bookmark());
         try {
+            // The last commit clears the mark, so a position that is read afterwards is final.
+            boolean isInUse = option == MillraceOptions.START
+                    && !isOwn
+                    && client.bookmarks().isMarked(name);
             Position found = client.bookmarks().position(name, stream()).orElse(null);
+            if (found != null && isInUse) {
+                throw invalid(
+                        option,
+                        "bookmark " + name + " is marked by a Flink job that still runs, or that ended without a"
+                                + " savepoint, so its output may lack events before that position. Stop that job with a"
+                                + " savepoint, or start at " + found);
+            }
             if (found != null) return found;
         } catch (MillraceException failure) {
             if (failure.code() != MillraceException.Code.NOT_FOUND) throw failure;

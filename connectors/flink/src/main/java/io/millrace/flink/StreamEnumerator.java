@@ -125,7 +125,7 @@ final class StreamEnumerator implements SplitEnumerator<Split, Planner.State>, P
             return;
         }
         boolean isMarkNew = frontier.mark().isEmpty();
-        String mark = isMarkNew ? Operators.nameOf(context.metricGroup()) : frontier.mark();
+        String mark = isMarkNew ? Operators.nameOf(context.metricGroup()) + "/" + settings.nonce : frontier.mark();
         publisher = new Publisher(client, settings.stream(), name, context.currentParallelism(), mark, isMarkNew);
         context.metricGroup().gauge("bookmarkedCheckpoint", publisher::published);
     }
