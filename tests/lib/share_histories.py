@@ -15,12 +15,14 @@ from typing import Any
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic, ResourceType
 
-from lib.harness import PATIENCE_S
+from lib.harness import PATIENCE_S, wait_for
 from lib.relay import Relay
 from lib.share_pollers import Poller
 
 LOCK_S = 8
 DELIVERY_LIMIT = 5
+HEARTBEAT_MS = 1000
+VALUE = b"job"
 Records = list[list[int]]  # each has its offset and its count of deliveries
 Judge = Callable[[int, int], str]  # likewise
 
@@ -48,6 +50,15 @@ class ShareHistory:
         self.polls: list[Records] = []
         self.errors: list[str] = []
         self.facts: list[str] = []
+        # By chance, Java's consumer fetches on after a poll, and so can hold its records again when their locks end.
+        self.may_fetch_on = name.startswith("java")
+        self.copies = self.heartbeats = 0  # the replies with records since the last poll, and those to heartbeats
+        relay.loses = self.count_reply
+
+    def count_reply(self, reply: bytes) -> bool:
+        self.copies += VALUE in reply
+        self.heartbeats += HEARTBEAT_MS.to_bytes(4, "big") in reply
+        return False
 
     def run(self) -> list[str]:
         """Returns what the consumer has seen."""
@@ -66,6 +77,10 @@ class ShareHistory:
             while records := self.poller.ask("poll", 700)["records"]:
                 self.polls.append(records)
                 self.settle(accept)
+            if step == self.reconnect and self.may_fetch_on:
+                # Kafka does not notice the loss of a connection whose fetch waits, so its own result varies.
+                self.facts.append(f"unfinished {sorted(self.unfinished)}")
+                continue
             counts = collections.defaultdict(list)
             for offset, count in itertools.chain(*self.polls):
                 counts[offset].append(count)
@@ -77,7 +92,7 @@ class ShareHistory:
     def write(self, size: int) -> None:
         """Writes one batch."""
         for _ in range(size):
-            self.producer.produce(self.name, b"job", partition=0)
+            self.producer.produce(self.name, VALUE, partition=0)
         assert self.producer.flush(PATIENCE_S) == 0
         self.unfinished |= set(range(self.end, self.end + size))
         self.end += size
@@ -91,6 +106,7 @@ class ShareHistory:
         while not (records := self.poller.ask("poll", 500)["records"]) and time.monotonic() < until:
             pass
         self.polls.append(records)
+        self.copies = 0
         return records
 
     def settle(self, judge: Judge) -> None:
@@ -140,6 +156,8 @@ class ShareHistory:
         self.poll()
         time.sleep(1.4 * LOCK_S)
         self.settle(accept)
+        if self.may_fetch_on and self.copies and not self.errors:
+            self.errors.append("the verdict was for the second copies")
         self.drain()
 
     def reconnect(self) -> None:
@@ -147,7 +165,9 @@ class ShareHistory:
         self.write(self.random.randint(1, 20))
         self.poll()
         self.relay.cut()
-        time.sleep(1)
+        # A verdict would race with the reconnection, during which Java 4.1.0 drops it without an error.
+        before = self.heartbeats
+        wait_for(lambda: self.heartbeats >= before + 2, "heartbeats on a new connection")
         self.settle(accept)
         self.drain()
 

@@ -14,14 +14,14 @@ from lib import tiers
 from lib.harness import THREE_LOOPS, reserve_port
 from lib.queues import QueueCase
 from lib.relay import Relay
-from lib.share_histories import DELIVERY_LIMIT, LOCK_S, ShareHistory
+from lib.share_histories import DELIVERY_LIMIT, HEARTBEAT_MS, LOCK_S, ShareHistory
 from lib.share_pollers import CLIENTS, Poller
 
 CHOSEN = os.environ.get("SHARE_CLIENTS", "").split() or CLIENTS
 DEFAULTS = {
     "share.record.lock.duration.ms": LOCK_S * 1000,
     "share.delivery.count.limit": DELIVERY_LIMIT,
-    "share.heartbeat.interval.ms": 1000,
+    "share.heartbeat.interval.ms": HEARTBEAT_MS,
 }
 LONE_BROKER = {
     "group.share.min.record.lock.duration.ms": 1000,
