@@ -2,6 +2,7 @@
 #
 # Code shared by the controller, the segment store, the client and the CLI.
 add_subdirectory(base)
+add_subdirectory(compression)
 add_subdirectory(runtime)
 add_subdirectory(model)
 add_subdirectory(wire)

@@ -66,7 +66,10 @@ OUTSIDE = [
             "server/rest/body_form.cc",
         ),
     ),
-    (r"<(zlib|zstd)", ("common/kafka/compression.cc", "server/events/")),
+    (
+        r"<(zlib|zstd)",
+        ("common/kafka/compression.cc", "common/compression/", "common/http/content_coding", "server/events/"),
+    ),
     (r"<(lz4|snappy)", ("common/kafka/compression.cc",)),
     (
         r"<nlohmann/",
