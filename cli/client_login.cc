@@ -52,8 +52,7 @@ void add_login_options(CLI::App& command, CommandLine& line) {
     for (const config::SettingBase* setting : client.all()) {
         if (!is_login_setting(setting->name()) || setting->secret()) continue;
         if (setting == &client.allow_plaintext) {
-            const auto allow = [&line, setting] { line.flags.emplace_back(setting->name(), "true"); };
-            command.add_flag_callback(setting->flag(), allow, setting->about());
+            add_setting_switch(command, line, *setting);
         } else {
             add_setting_flag(command, line, *setting);
         }
@@ -87,6 +86,7 @@ Result<void> prepare_connection(ClientSettings& client) {
     options.controller = client.controller.text();
     options.connect_timeout = std::chrono::ceil<std::chrono::milliseconds>(*client.timeout);
     options.retry_timeout = std::chrono::ceil<std::chrono::milliseconds>(*client.retry_timeout);
+    options.compress = *client.compress;
     options.tls = {client.profile_needs_tls, *client.tls_ca, *client.tls_cert, *client.tls_key,
                    *client.tls_server_name};
     if (!client.tls_cert->empty()) {

@@ -61,6 +61,7 @@ struct ClientSettings : config::SettingsSet {
         Duration{0},
         "How long to keep reconnecting after a connection is lost; 0 means no limit",
         {.max = 3600 * kSecond}};
+    config::Setting<bool> compress{*this, "compress", false, "Compress events on their way to and from the server"};
     config::Setting<Duration> takeover_timeout{*this,
                                                "takeover-timeout",
                                                10 * kSecond,

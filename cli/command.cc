@@ -97,8 +97,14 @@ CLI::Option* add_text_option(CLI::App& command, const char* name, std::optional<
     return command.add_option_function<std::string>(name, [&value](const std::string& text) { value = text; }, about);
 }
 
+void add_setting_switch(CLI::App& command, CommandLine& line, const config::SettingBase& setting) {
+    const auto turn_on = [&line, &setting] { line.flags.emplace_back(setting.name(), "true"); };
+    command.add_flag_callback(setting.flag(), turn_on, setting.about());
+}
+
 void add_retry_option(CLI::App& command, CommandLine& line) {
     add_setting_flag(command, line, line.client.retry_timeout);
+    add_setting_switch(command, line, line.client.compress);
 }
 
 int fail(const CommandLine& line, const Error& error) {

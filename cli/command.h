@@ -50,7 +50,9 @@ void add_client_options(CLI::App& command, CommandLine& line);
 void add_output_option(CLI::App& command, CommandLine& line);
 // Unlike add_option(), keeps an empty value, so that a script's unset variable is an error instead of a missing option.
 CLI::Option* add_text_option(CLI::App& command, const char* name, std::optional<std::string>& value, const char* about);
-// --retry-timeout, for commands that stay connected.
+// A flag without a value, which sets the setting to true.
+void add_setting_switch(CLI::App& command, CommandLine& line, const config::SettingBase& setting);
+// --retry-timeout and --compress, for commands that stay connected.
 void add_retry_option(CLI::App& command, CommandLine& line);
 
 // Runs the whole program. `arguments` excludes the program's name.

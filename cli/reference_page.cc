@@ -62,7 +62,7 @@ std::string table_of(const CLI::App& command) {
 }
 
 std::string settings_of(const CLI::App& command) {
-    constexpr std::size_t kNamed = 6;
+    constexpr std::size_t kNamed = 12;
     std::vector<std::string> names;
     for (const CLI::Option* option : flags_of(command)) {
         if (option->get_group() == kLoginGroup) continue;

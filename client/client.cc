@@ -74,6 +74,7 @@ struct ClientParts {
           core{connector->runtime(), home, connector->rpc(), connector->controllers(),
                client::Timeouts{options.connect_timeout, options.retry_timeout}} {
         core.tokens.set_policy(connector->token_policy());
+        core.connections.asks_for_compression = options.compress;
     }
     ~ClientParts() { thread->stop(); }
 

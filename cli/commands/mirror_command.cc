@@ -54,6 +54,7 @@ public:
                      connector_->rpc(), connector_->controllers(),
                      client::Timeouts{options.connect_timeout, options.retry_timeout});
         core->tokens.set_policy(connector_->token_policy());
+        core->connections.asks_for_compression = options.compress;
         co_return ok();
     }
     Task<void> close() {
@@ -85,6 +86,7 @@ Result<ClientOptions> options_for_source(const CommandLine& line, const MirrorAr
     options.tls.enabled = options.tls.enabled || client::asks_for_tls(options.controller);
     options.controller = arguments.from.value_or("");
     options.connect_timeout = line.client.options.connect_timeout;
+    options.compress = options.compress || line.client.options.compress;
     return options;
 }
 

@@ -48,10 +48,11 @@ Result<void> apply_profile_entry(const config::FileEntry& entry, const std::file
         MR_TRY(const config::Duration time, config::parse_duration(value, config::TimeUnit::kSeconds));
         (name == "timeout" ? options.connect_timeout : options.retry_timeout) =
             std::chrono::ceil<std::chrono::milliseconds>(time);
-    } else if (name == "allow-plaintext-credentials") {
+    } else if (name == "allow-plaintext-credentials" || name == "compress") {
         const std::string word = lower_case(value);
-        credentials.allow_plaintext = word == "true" || word == "on" || word == "yes" || word == "1";
-        if (!credentials.allow_plaintext && word != "false" && word != "off" && word != "no" && word != "0")
+        bool& flag = name == "compress" ? options.compress : credentials.allow_plaintext;
+        flag = word == "true" || word == "on" || word == "yes" || word == "1";
+        if (!flag && word != "false" && word != "off" && word != "no" && word != "0")
             return Error{ErrorCode::kInvalidArgument, name + " should be true or false"};
     } else if (name != "output" && name != "takeover-timeout") {
         // The file may be a password, so the error quotes nothing.

@@ -4,9 +4,11 @@
 // that it is gone. Without them, a connection to a vanished machine would hang for minutes.
 #include "client/segment/segment_link.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "client/bridge/contact_log.h"
+#include "common/transport/hello.h"
 
 namespace millrace::client {
 
@@ -35,8 +37,45 @@ Task<Result<std::unique_ptr<SegmentLink>>> SegmentLink::open(Runtime runtime, En
     }
     auto link = std::make_unique<SegmentLink>(runtime, std::move(*stream), resources);
     link->address_ = endpoint.to_string();
-    link->send(wire::Hello{});
-    co_return link;
+    if (resources == nullptr || !resources->asks_for_compression) {
+        link->send(wire::Hello{});
+        co_return link;
+    }
+    const Result<void> agreed = co_await link->ask_for_compression(deadline);
+    if (agreed) co_return link;
+    co_await link->close();
+    log_lost(endpoint.to_string(), agreed.error());
+    co_return agreed.error();
+}
+
+// The answer decides the form of all later bytes, so nothing else may be sent before it.
+Task<Result<void>> SegmentLink::ask_for_compression(Deadline deadline) {
+    Clock& clock = connection_.clock();
+    // The first keep-alive must not get between the two.
+    const MonotonicTime latest = std::min(deadline.when(), clock.now() + kKeepAliveEvery / 2);
+    timer_ = clock.schedule(latest, connection_.executor(), [this] {
+        timer_.reset();
+        shut(Error{ErrorCode::kUnavailable, "segment store " + peer() + " does not answer"});
+    });
+    connection_.send(transport::encode_compressing_hello());
+    MR_CO_TRY(const std::vector<wire::Frame> frames, co_await connection_.receive());
+    MR_CO_TRY_VOID(co_await connection_.drained(0));
+    cancel_timers();
+    const Result<wire::Message> answer = wire::decode(frames.front());
+    if (!answer || !std::holds_alternative<wire::Hello>(*answer) || !connection_.may_compress())
+        co_return Error{ErrorCode::kUnavailable, "segment store " + peer() + " sent no Hello"};
+    if (transport::is_compressing_hello(frames.front().payload)) connection_.compress();
+    co_return on_hello(std::get<wire::Hello>(*answer));
+}
+
+Result<void> SegmentLink::on_hello(const wire::Hello& hello) {
+    log_reached(address_);
+    if (transport::check_compatible(hello)) return ok();
+    const wire::Hello ours;
+    return Error{ErrorCode::kUnsupported,
+                 "segment store " + peer() + " speaks versions " + std::to_string(hello.low_version) + " to " +
+                     std::to_string(hello.high_version) + " of the protocol, this client " +
+                     std::to_string(ours.low_version) + " to " + std::to_string(ours.high_version)};
 }
 
 SegmentLink::SegmentLink(Runtime runtime, std::unique_ptr<ByteStream> stream, transport::ConnectionResources* resources)
@@ -109,15 +148,7 @@ Task<Result<std::vector<wire::Message>>> SegmentLink::receive() {
                 co_return garbled;
             }
             if (const auto* hello = std::get_if<wire::Hello>(&*message)) {
-                log_reached(address_);
-                const wire::Hello ours;
-                if (hello->low_version > ours.high_version || hello->high_version < ours.low_version) {
-                    co_return Error{ErrorCode::kUnsupported,
-                                    "segment store " + peer() + " speaks versions " +
-                                        std::to_string(hello->low_version) + " to " +
-                                        std::to_string(hello->high_version) + " of the protocol, this client " +
-                                        std::to_string(ours.low_version) + " to " + std::to_string(ours.high_version)};
-                }
+                MR_CO_TRY_VOID(on_hello(*hello));
             } else if (!std::holds_alternative<wire::KeepAlive>(*message)) {
                 messages.push_back(std::move(*message));
             }
@@ -129,11 +160,19 @@ Task<Result<std::vector<wire::Message>>> SegmentLink::receive() {
 void SegmentLink::send(const wire::Message& message) {
     look_for_silence_soon();
     connection_.send_encoded([&message](ByteBuffer& out) { wire::encode(message, out); });
+    const auto has_token = [](const auto& one) {
+        if constexpr (requires { one.delegation_token; })
+            return !one.delegation_token.empty();
+        else
+            return false;
+    };
+    if (std::visit(has_token, message)) connection_.keep_queue_plain();
 }
 
 void SegmentLink::send_read_records(const wire::ReadSegment& read, wire::ReadForm form) {
     look_for_silence_soon();
     connection_.send_encoded([&](ByteBuffer& out) { wire::encode_read_records(read, out, form); });
+    if (!read.delegation_token.empty()) connection_.keep_queue_plain();
 }
 
 void SegmentLink::send(Bytes frames) {

@@ -25,6 +25,7 @@ inline constexpr int kSilentSeconds = 6;
 class SegmentLink {
 public:
     // Connects and sends the Hello. Requests may follow immediately; the link checks the store's Hello when it arrives.
+    // If `resources` ask for compression, the call waits for that Hello.
     // `resources` may be null, and otherwise outlives the link. Errors: kUnavailable, kTimedOut.
     static Task<Result<std::unique_ptr<SegmentLink>>> open(Runtime runtime, Endpoint endpoint, Deadline deadline,
                                                            transport::ConnectionResources* resources = nullptr);
@@ -62,6 +63,8 @@ public:
     const std::string& peer() const;
 
 private:
+    Task<Result<void>> ask_for_compression(Deadline deadline);
+    Result<void> on_hello(const wire::Hello& hello);
     void look_for_silence_soon();
     void look_for_silence();
     void cancel_timers();

@@ -45,9 +45,10 @@ Result<Reply> upload_reply(Result<wire::Message> reply) {
 
 }  // namespace
 
-LargeEvent::LargeEvent(Runtime runtime, Tokens& tokens, StreamName stream, Retry& retry, BlockPtr block,
-                       std::string target, WriterId writer, std::int64_t number)
+LargeEvent::LargeEvent(Runtime runtime, transport::ConnectionResources& resources, Tokens& tokens, StreamName stream,
+                       Retry& retry, BlockPtr block, std::string target, WriterId writer, std::int64_t number)
     : runtime_{runtime},
+      resources_{resources},
       tokens_{tokens},
       stream_{std::move(stream)},
       retry_{retry},
@@ -66,7 +67,7 @@ void LargeEvent::interrupt() {
 
 Task<Result<void>> LargeEvent::attempt(Endpoint store, Deadline connect_by, std::function<bool()> moved) {
     store_ = std::move(store);
-    auto link = co_await SegmentLink::open(runtime_, store_, connect_by);
+    auto link = co_await SegmentLink::open(runtime_, store_, connect_by, &resources_);
     if (!link && link.error().is(ErrorCode::kUnauthenticated)) co_return link.error();
     if (!link) co_return Error{ErrorCode::kUnavailable, link.error().detail()};
     link_ = link->get();

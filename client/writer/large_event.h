@@ -20,9 +20,9 @@ namespace millrace::client {
 
 class LargeEvent {
 public:
-    // `number` counts the large events of `writer` in `target`, from 1. `tokens` and `retry` outlive this object.
-    LargeEvent(Runtime runtime, Tokens& tokens, StreamName stream, Retry& retry, BlockPtr block, std::string target,
-               WriterId writer, std::int64_t number);
+    // `number` counts the large events of `writer` in `target`, from 1. The references outlive this object.
+    LargeEvent(Runtime runtime, transport::ConnectionResources& resources, Tokens& tokens, StreamName stream,
+               Retry& retry, BlockPtr block, std::string target, WriterId writer, std::int64_t number);
 
     // `moved`: as for RequestConnection::call(). Errors: kSealed (the target is sealed and does not have the event),
     // kNotFound (the target is gone; see in_doubt()), and others, which is_worth_retry() classifies as transient or
@@ -45,6 +45,7 @@ private:
     Task<Result<wire::Message>> call_with(TokenPtr token, wire::Message request, Deadline deadline);
 
     Runtime runtime_;
+    transport::ConnectionResources& resources_;
     Tokens& tokens_;
     const StreamName stream_;
     Retry& retry_;

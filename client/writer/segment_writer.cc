@@ -139,8 +139,8 @@ Task<SegmentWriter::Ending> SegmentWriter::upload(Endpoint store, Deadline conne
         co_return Ending{End::kSwitch, error};
     }
     if (!upload_)
-        upload_ = std::make_unique<LargeEvent>(client.runtime, client.tokens, owner_.stream_, retry_, large_, name_,
-                                               id_, ++large_events_);
+        upload_ = std::make_unique<LargeEvent>(client.runtime, client.connections, client.tokens, owner_.stream_,
+                                               retry_, large_, name_, id_, ++large_events_);
     const auto moved = [&] { return client.locations.moved(owner_.stream_, segment_.id, store); };
     const auto stored = co_await upload_->attempt(store, connect_by, moved);
     if (owner_.stopping()) co_return Ending{End::kBroken, Error{ErrorCode::kClosed, "the writer is closing"}};

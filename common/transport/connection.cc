@@ -84,14 +84,14 @@ Task<Result<FrameRun>> Connection::receive_run() {
         if (in_.inside_frame()) watch_soon();
         MutableByteView into = in_.room();
         if (MR_RARE("transport.short_read")) into = into.first(1);
-        auto count = co_await stream_->read_some(into);
+        auto count = co_await (blocks_ ? blocks_->read_some(into) : stream_->read_some(into));
         if (over_) co_return reason_it_is_over();
         if (count && *count > 0) {
             if (received_bytes_ == 0 && options_.on_first_bytes != nullptr)
                 options_.on_first_bytes(into.first(*count), peer_);
             in_.received(into.size(), *count);
             received_bytes_ += *count;
-            if (options_.resources != nullptr) options_.resources->counters.received_bytes += *count;
+            if (options_.resources != nullptr && !blocks_) options_.resources->counters.received_bytes += *count;
             continue;
         }
         const bool inside = in_.inside_frame() && !draining_;
@@ -188,7 +188,7 @@ void Connection::flush_soon() {
 
 // Writes as much as the stream accepts without waiting, which avoids starting a coroutine.
 void Connection::flush() {
-    if (writing_ || over_ || queue_.bytes() == 0) return;
+    if (writing_ || over_ || blocks_ || queue_.bytes() == 0) return;
     if (MR_RARE("transport.no_try_write")) return;
     wrote(stream_->try_write(queue_.take(kBytesPerWrite)));
 }
@@ -199,7 +199,7 @@ void Connection::wrote(std::size_t bytes) {
     queue_.done(bytes);
     count_queued(before);
     written_bytes_ += bytes;
-    if (options_.resources != nullptr) options_.resources->counters.sent_bytes += bytes;
+    if (options_.resources != nullptr && !blocks_) options_.resources->counters.sent_bytes += bytes;
     if (bytes > 0) drained_.notify_all();
 }
 
@@ -222,7 +222,8 @@ Task<void> Connection::write_loop() {
     watch_soon();
     while (!over_ && queue_.bytes() > 0) {
         const std::size_t at_most = MR_RARE("transport.small_write") ? 1 : kBytesPerWrite;
-        auto written = co_await stream_->write(queue_.take(at_most));
+        const std::span<const ByteView> pieces = queue_.take(at_most);
+        auto written = co_await (blocks_ ? blocks_->write(pieces) : stream_->write(pieces));
         // The write used the pieces until now, so release them only here, even if the connection has ended.
         const bool good = written && !over_;
         wrote(good ? queue_.taken_bytes() : 0);
@@ -254,6 +255,12 @@ Task<Result<void>> Connection::room_to_prepare() {
     while (!over_ && shared != nullptr && shared->full()) co_await shared->queued_less.wait();
     if (over_) co_return reason_it_is_over();
     co_return ok();
+}
+
+void Connection::compress() {
+    ConnectionCounters* const counters = options_.resources != nullptr ? &options_.resources->counters : nullptr;
+    blocks_ = std::make_unique<CompressedBlocks>(*stream_, queue_.bytes(), counters);
+    compressed_from_ = written_bytes_;
 }
 
 void Connection::expect_more(const char* what) {

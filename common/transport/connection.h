@@ -19,6 +19,7 @@
 #include "common/runtime/network.h"
 #include "common/runtime/runtime.h"
 #include "common/runtime/signal.h"
+#include "common/transport/compressed_blocks.h"
 #include "common/transport/connection_options.h"
 #include "common/transport/frame_run.h"
 #include "common/transport/receive_buffer.h"
@@ -84,6 +85,15 @@ public:
         in_.keep_small(true);
     }
     void trust() { in_.keep_small(false); }
+
+    // All bytes behind those that are queued, and all that arrive from now on, travel in compressed blocks.
+    // REQUIRES: may_compress().
+    void compress();
+    bool may_compress() const { return !blocks_ && !writing_ && !receiving_; }
+    // Call this after sending a secret. The size of a compressed block would tell how much its other bytes resemble it.
+    void keep_queue_plain() {
+        if (blocks_) blocks_->keep_plain_until(written_bytes_ - compressed_from_ + queue_.bytes());
+    }
 
     // Calls `ended` once, inside the call that ends the connection. Use it if the owner is waiting on something else.
     void on_end(UniqueFunction<void()> ended) { on_end_ = std::move(ended); }
@@ -158,6 +168,8 @@ private:
 
     Runtime runtime_;
     std::unique_ptr<ByteStream> stream_;
+    std::unique_ptr<CompressedBlocks> blocks_;  // if set, all reads and writes pass through it
+    std::uint64_t compressed_from_ = 0;         // written_bytes_ when it was set
     const ConnectionOptions options_;
     const std::string peer_;
     const MonotonicTime opened_at_;

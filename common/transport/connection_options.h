@@ -67,8 +67,9 @@ struct ConnectionResources {
     ConnectionCounters counters;
     // drained() waits while the unsent bytes of all connections exceed this. 0: no limit.
     std::size_t queued_bytes_max = 0;
-    std::size_t reserved_bytes = 0;  // the total of all SendReservations
-    Signal queued_less{};            // notified when over_send_limit() or full() becomes false
+    std::size_t reserved_bytes = 0;     // the total of all SendReservations
+    Signal queued_less{};               // notified when over_send_limit() or full() becomes false
+    bool asks_for_compression = false;  // a client's new connections do
 
     bool over_send_limit() const { return queued_bytes_max != 0 && counters.queued_bytes > queued_bytes_max; }
     // Like over_send_limit(), but includes reserved bytes. It does not block replies that are ready, because a

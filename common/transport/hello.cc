@@ -12,6 +12,27 @@ namespace {
 constexpr std::size_t kVersionsBytes = 8;
 constexpr std::string_view kNameMark = "MRN1";
 constexpr std::size_t kNameBytesMax = 128;
+constexpr std::string_view kCompressionMark = "MRZ1";
+
+ByteBuffer encode_hello_with(std::string_view suffix) {
+    ByteBuffer frame;
+    BigEndianWriter out{frame};
+    out.i32(static_cast<std::int32_t>(wire::Hello::kType));
+    out.i32(static_cast<std::int32_t>(kVersionsBytes + suffix.size()));
+    out.i32(kOurHello.high_version);
+    out.i32(kOurHello.low_version);
+    out.bytes(as_bytes(suffix));
+    return frame;
+}
+
+std::string_view suffix_of_hello(ByteView payload) {
+    return as_text(payload).substr(std::min(payload.size(), kVersionsBytes));
+}
+
+Result<void> check_versions_in(ByteView payload) {
+    BigEndianReader versions{payload};
+    return check_compatible({.high_version = versions.i32(), .low_version = versions.i32()});
+}
 
 }  // namespace
 
@@ -30,20 +51,21 @@ Result<void> answer_hello(Connection& connection, const wire::Hello& peer) {
     return check_compatible(peer);
 }
 
-ByteBuffer encode_named_hello(std::string_view name) {
-    ByteBuffer frame;
-    BigEndianWriter out{frame};
-    out.i32(static_cast<std::int32_t>(wire::Hello::kType));
-    out.i32(static_cast<std::int32_t>(kVersionsBytes + kNameMark.size() + name.size()));
-    out.i32(kOurHello.high_version);
-    out.i32(kOurHello.low_version);
-    out.bytes(as_bytes(kNameMark));
-    out.bytes(as_bytes(name));
-    return frame;
+ByteBuffer encode_compressing_hello() { return encode_hello_with(kCompressionMark); }
+
+bool is_compressing_hello(ByteView payload) { return suffix_of_hello(payload).starts_with(kCompressionMark); }
+
+Result<void> answer_compressing_hello(Connection& connection, ByteView payload) {
+    const bool grants = connection.may_compress();
+    connection.send(encode_hello_with(grants ? kCompressionMark : ""));
+    if (grants) connection.compress();
+    return check_versions_in(payload);
 }
 
+ByteBuffer encode_named_hello(std::string_view name) { return encode_hello_with(std::string{kNameMark}.append(name)); }
+
 std::string name_in_hello(ByteView payload) {
-    const std::string_view rest = as_text(payload).substr(std::min(payload.size(), kVersionsBytes));
+    const std::string_view rest = suffix_of_hello(payload);
     if (!rest.starts_with(kNameMark)) return "";
     std::string name{rest.substr(kNameMark.size(), kNameBytesMax)};
     std::ranges::replace_if(name, [](char c) { return c < ' ' || c > '~'; }, '?');
@@ -52,8 +74,7 @@ std::string name_in_hello(ByteView payload) {
 
 Result<void> answer_named_hello(Connection& connection, ByteView payload, std::string_view own_name) {
     connection.send(encode_named_hello(own_name));
-    BigEndianReader versions{payload};
-    MR_TRY_VOID(check_compatible({.high_version = versions.i32(), .low_version = versions.i32()}));
+    MR_TRY_VOID(check_versions_in(payload));
     const std::string wanted = name_in_hello(payload);
     if (wanted == own_name) return ok();
     return Error{ErrorCode::kWrongHost, "it wants " + wanted + ", but this is " + std::string{own_name}};

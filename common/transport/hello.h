@@ -23,6 +23,12 @@ Result<void> check_compatible(const wire::Hello& peer);
 // The server's part: answers a Hello. After an error, call close_after_drain() so that the peer gets the answer.
 Result<void> answer_hello(Connection& connection, const wire::Hello& peer);
 
+// A Hello that asks for compression, or grants it (docs/protocol/wire.md#compression). Returns a whole frame.
+ByteBuffer encode_compressing_hello();
+bool is_compressing_hello(ByteView payload);
+// Like answer_hello(), for such a Hello. It then makes the connection compress.
+Result<void> answer_compressing_hello(Connection& connection, ByteView payload);
+
 // Between the nodes of a cluster, a Hello also has a name (docs/formats/peers.md): first that of the wanted node, and
 // in the answer that of the node which answers. Other programs ignore it. Returns a whole frame.
 ByteBuffer encode_named_hello(std::string_view name);

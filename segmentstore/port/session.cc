@@ -166,8 +166,12 @@ Session::Next Session::handle(const transport::FrameView& frame, const Bytes& me
     if (frame.type == wire::FrameType::kAppendBlock) return decode_and_admit<wire::AppendBlock>(frame, memory);
     if (frame.type == wire::FrameType::kAppendBlockEnd) return decode_and_admit<wire::AppendBlockEnd>(frame, memory);
     pass_on_run();
-    if (frame.type == wire::FrameType::kHello && !transport::name_in_hello(frame.payload).empty()) {
-        if (const auto meant = transport::answer_named_hello(connection_, frame.payload, shared_.options.name);
+    const bool is_hello = frame.type == wire::FrameType::kHello;
+    if (const bool compresses = is_hello && transport::is_compressing_hello(frame.payload);
+        compresses || (is_hello && !transport::name_in_hello(frame.payload).empty())) {
+        if (const auto meant = compresses
+                                   ? transport::answer_compressing_hello(connection_, frame.payload)
+                                   : transport::answer_named_hello(connection_, frame.payload, shared_.options.name);
             !meant) {
             shared_.options.report_bad_peer(connection_.peer(), meant.error());
             end_after_drain();

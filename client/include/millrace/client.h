@@ -48,6 +48,9 @@ struct ClientOptions {
     // Receives the client's log in place of stderr, and also a line for each server that it loses or reaches again. It
     // runs on the client's thread, so it must not block.
     std::function<void(LogLevel, std::string_view line)> log{};
+    // Compresses all traffic with the segment stores, which costs CPU time at both ends. A store that cannot do so
+    // serves the client all the same.
+    bool compress = false;
 };
 
 class Client {
