@@ -144,12 +144,15 @@ int print_description(const CommandLine& line, const StreamName& name, const Str
     if (storage && for_person) {
         text += "\nstored: " + rounded_size(static_cast<double>(storage->live_bytes)) + "; its containers have " +
                 rounded_size(static_cast<double>(storage->container_live_bytes)) + " live and " +
-                rounded_size(static_cast<double>(storage->container_dead_bytes)) + " dead in long-term storage";
+                rounded_size(static_cast<double>(storage->container_dead_bytes)) +
+                " dead in long-term storage, which take " +
+                rounded_size(static_cast<double>(storage->container_stored_bytes));
     } else if (storage) {
         text += "\nstorage: " + std::to_string(storage->live_bytes) + " live bytes; in " +
                 counted(static_cast<std::uint64_t>(storage->containers), "shared container") + ", " +
                 std::to_string(storage->container_live_bytes) + " live and " +
-                std::to_string(storage->container_dead_bytes) + " dead bytes of long-term storage";
+                std::to_string(storage->container_dead_bytes) + " dead bytes of long-term storage, which take " +
+                std::to_string(storage->container_stored_bytes) + " bytes";
     }
     if (!stream.segments.empty()) text += "\n" + segment_table(stream.segments, for_person);
     if (stream.topic) text += "\n" + spelled(*stream.topic, stream.segments);

@@ -44,6 +44,10 @@ Task<Result<StreamStorage>> StreamAdmin::storage(StreamName stream) {
         if (newest.at(container) != segment) co_return ok();
         MR_CO_TRY(const std::int64_t live, co_await figure(segment, StoredFigure::kLiveBytes));
         MR_CO_TRY(const std::int64_t dead, co_await figure(segment, StoredFigure::kDeadBytes));
+        MR_CO_TRY(const std::int64_t stored, co_await figure(segment, StoredFigure::kStoredBytes));
+        // A server that does not compress has no such figure.
+        storage.container_stored_bytes +=
+            stored >= 0 ? stored : std::max<std::int64_t>(live, 0) + std::max<std::int64_t>(dead, 0);
         storage.container_live_bytes += std::max<std::int64_t>(live, 0);
         storage.container_dead_bytes += std::max<std::int64_t>(dead, 0);
         co_return ok();

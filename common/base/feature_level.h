@@ -43,6 +43,10 @@ inline constexpr Feature kTableReceipts{6};
 inline constexpr Feature kJobMarks{6};
 // A topic stores its limits as independent settings, and a queue can hold its retention back.
 inline constexpr Feature kTopicLimits{6};
+// Objects hold compressed extents.
+inline constexpr Feature kCompressedExtents{6};
+// A ledger's entries may be compressed.
+inline constexpr Feature kCompressedEntries{6};
 
 }  // namespace feature
 

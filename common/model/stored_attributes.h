@@ -15,9 +15,10 @@ enum class StoredFigure : std::uint8_t {
     kContainers,  // how many the store has, so that a client can tell which segments share one
     kLiveBytes,
     kDeadBytes,
-    // Only a topic's segment has values for these.
+    // Only a topic's segment has values for the next two.
     kPartition,     // the index
     kCleanedBytes,  // of the records that a cleaning has kept
+    kStoredBytes,   // the space that the container's live and dead bytes take after compression
 };
 
 inline AttributeId stored_attribute(StoredFigure figure) {
@@ -29,7 +30,7 @@ inline std::optional<StoredFigure> figure_of_attribute(const AttributeId& id) {
     BigEndianReader in{id.bytes};
     if (as_text(in.bytes(8)) != "mr-store") return std::nullopt;
     const std::uint64_t number = in.u64();
-    if (number > static_cast<std::uint64_t>(StoredFigure::kCleanedBytes)) return std::nullopt;
+    if (number > static_cast<std::uint64_t>(StoredFigure::kStoredBytes)) return std::nullopt;
     return static_cast<StoredFigure>(number);
 }
 

@@ -9,7 +9,7 @@ millrace_library(container
   USES state tiering storage log telemetry model runtime base)
 millrace_test(container SOURCES codec_test.cc container_test.cc container_tiering_test.cc extent_loader_test.cc
           tiering_test.cc time_index_test.cc many_segments_test.cc large_appends_test.cc USES container sim)
-millrace_test(container_compaction SOURCES compaction_formats_test.cc compaction_test.cc USES container sim)
+millrace_test(container_compaction SOURCES compaction_formats_test.cc compaction_test.cc compression_test.cc USES container sim)
 millrace_test(container_shelves SOURCES shelf_test.cc USES container sim)
 millrace_test(container_losses SOURCES storage_losses_test.cc USES container sim)
 millrace_test(container_storage_faults SOURCES storage_faults_test.cc USES container storage_testing sim)

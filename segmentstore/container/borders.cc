@@ -8,6 +8,7 @@
 #include "segmentstore/state/frames.h"
 #include "segmentstore/state/index_page.h"
 #include "segmentstore/state/time_marks.h"
+#include "segmentstore/tiering/extent_codec.h"
 #include "segmentstore/tiering/object_writer.h"
 #include "segmentstore/tiering/past_reader.h"
 
@@ -19,9 +20,7 @@ Task<Result<TieredExtent>> Borders::extent_at(std::int64_t position) {
     if (listed == nullptr) co_return Error{ErrorCode::kNotFound, "the bytes were truncated during the search"};
     TieredExtent extent = *listed;
     while (extent.is_page()) {
-        const tiering::StoredExtent stored{0, extent.offset, extent.position, extent.length, extent.crc};
-        const storage::ObjectName name = tiering::object_name(container_.id(), extent.object);
-        MR_CO_TRY(const Bytes page, co_await tiering::read_extent(container_.storage(), name, stored));
+        MR_CO_TRY(const Bytes page, co_await tiering::read_extent(container_.storage(), container_.id(), extent));
         MR_CO_TRY(const std::vector<TieredExtent> extents, decode_page(extent, page.view()));
         extent = *std::ranges::upper_bound(extents, position, {}, &TieredExtent::end);
     }
@@ -38,11 +37,25 @@ Task<Result<Bytes>> Borders::read(std::int64_t position, bool trusts_damage) {
     if (!outcome.error->is(ErrorCode::kCorrupt)) co_return *outcome.error;
     if (!trusts_damage) co_return Bytes{};
     MR_CO_TRY(const TieredExtent extent, co_await extent_at(position));
+    if (extent.is_compressed()) co_return Bytes{};
     const auto skip = static_cast<std::size_t>(position - extent.offset);
-    const Result<Bytes> unchecked = co_await container_.storage().read(
-        tiering::object_name(container_.id(), extent.object), extent.position + skip, extent.length - skip);
-    if (!unchecked && unchecked.error().is(ErrorCode::kNotFound)) co_return Bytes{};
-    co_return unchecked;
+    co_return co_await read_unchecked(extent, skip, extent.length - skip);
+}
+
+Task<Result<Bytes>> Borders::read_unchecked(TieredExtent extent, std::size_t skip, std::size_t length) {
+    MR_CO_TRY(const Gate::Pass pass, container_.enter());
+    const Result<Bytes> bytes = co_await container_.storage().read(tiering::object_name(container_.id(), extent.object),
+                                                                   extent.position + skip, length);
+    if (!bytes && bytes.error().is(ErrorCode::kNotFound)) co_return Bytes{};
+    co_return bytes;
+}
+
+Task<Result<std::optional<std::int64_t>>> Borders::border_behind(std::int64_t position) {
+    MR_CO_TRY(const TieredExtent extent, co_await extent_at(position));
+    if (!extent.is_compressed()) co_return std::optional<std::int64_t>{};
+    MR_CO_TRY(const Bytes head, co_await read_unchecked(extent, 0, tiering::kCompressedHeadBytes));
+    const std::optional<std::uint32_t> overhang = tiering::overhang_in(head.view());
+    co_return overhang ? std::optional{extent.end() + *overhang} : std::nullopt;
 }
 
 Task<Result<Borders::Crossing>> Borders::cross(std::int64_t from, std::int64_t goal, bool trusts_damage) {
@@ -51,17 +64,22 @@ Task<Result<Borders::Crossing>> Borders::cross(std::int64_t from, std::int64_t g
     ByteBuffer held;
     for (std::int64_t held_at = from; from < goal;) {
         if (from + kPrefix > segment_->committed.length) co_return Crossing{from, {}, true};
+        std::optional<std::int64_t> stated;
         if (from + kPrefix > held_at + std::ssize(held)) {
             held.clear();
-            for (held_at = from; held.size() < kFramePrefixBytes;) {
+            for (held_at = from; held.size() < kFramePrefixBytes && !stated;) {
                 MR_CO_TRY(const Bytes more, co_await read(from + std::ssize(held), trusts_damage));
-                if (more.empty()) co_return Crossing{from};
                 held.append(more);
+                if (!more.empty()) continue;
+                if (trusts_damage) {
+                    MR_CO_TRY(stated, co_await border_behind(from + std::ssize(held)));
+                }
+                if (!stated) co_return Crossing{from};
             }
         }
         BigEndianReader prefix{held.view().subspan(static_cast<std::size_t>(from - held_at))};
-        const std::uint32_t type = prefix.u32();
-        const std::int64_t next = from + kPrefix + prefix.u32();
+        const std::uint32_t type = stated ? 0 : prefix.u32();
+        const std::int64_t next = stated ? *stated : from + kPrefix + prefix.u32();
         if (type > last_type || next > segment_->committed.length) co_return Crossing{from, {}, true};
         if (next > goal) co_return Crossing{from, next};
         from = next;

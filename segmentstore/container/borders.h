@@ -37,6 +37,9 @@ private:
     Task<Result<Crossing>> cross(std::int64_t from, std::int64_t goal, bool trusts_damage);
     // Returns nothing if the bytes are lost.
     Task<Result<Bytes>> read(std::int64_t position, bool trusts_damage);
+    Task<Result<Bytes>> read_unchecked(TieredExtent extent, std::size_t skip, std::size_t length);
+    // The lengths in a damaged extent cannot be followed if it is compressed, but its head states the next border.
+    Task<Result<std::optional<std::int64_t>>> border_behind(std::int64_t position);
     Task<Result<TieredExtent>> extent_at(std::int64_t position);
     // The ends of appends that the time index has.
     Task<Result<std::vector<std::int64_t>>> marked();

@@ -83,6 +83,7 @@ Task<Result<void>> Container::replay_log() {
     LogWriter::Events events{[this](Lsn lsn, std::optional<LogPosition> end) { on_committed(lsn, end); },
                              [this](bool is_full) { on_full(is_full); },
                              [this](Error error) { on_failed(std::move(error)); }, options_.log_refusing};
+    if (options_.tiering.compresses_log) events.compresses = [this] { return may_use(feature::kCompressedEntries); };
     writer_ = std::make_unique<LogWriter>(executor_, clock_, log_, std::move(events));
     writer_->start();
     if (!options_.read_only && !log_.is_exclusive()) {
@@ -143,8 +144,9 @@ void Container::give_back() {
     cache_.forget_reads(options_.id);
     mover_.leave_pace();
     // The gauges outlive the container, and another node may serve it next.
-    for (telemetry::Gauge* gauge : {&metrics_.segments, &metrics_.full, &metrics_.untiered_bytes,
-                                    &metrics_.storage_live_bytes, &metrics_.storage_dead_bytes}) {
+    for (telemetry::Gauge* gauge :
+         {&metrics_.segments, &metrics_.full, &metrics_.untiered_bytes, &metrics_.storage_live_bytes,
+          &metrics_.storage_dead_bytes, &metrics_.storage_stored_bytes}) {
         gauge->set(0);
     }
     if (std::exchange(troubled_, false)) credits_.change_troubled(false);
@@ -602,7 +604,7 @@ Task<Result<void>> Container::prove_ownership() {
 }
 
 Task<Result<Bytes>> Container::read_entry(log::Index index) {
-    Result<Bytes> body = co_await log_.read(index, 0, kMaxEntryBytes);
+    Result<Bytes> body = co_await read_whole_entry(log_, index);
     if (stopped_) co_return Error{ErrorCode::kClosed, "the container stopped"};
     if (body) co_return body;
     // A new owner may have truncated the log. A log on bookies reports such an entry as damage.

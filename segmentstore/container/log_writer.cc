@@ -237,7 +237,13 @@ Task<void> LogWriter::send_loop() {
         entry->state = State::kSending;
         ++sending_;
         if (entries_.size() > sending_) wake();  // there may be work for another loop
-        Result<log::Index> result = co_await log_.append_checksummed(entry->pieces, entry->crc);
+        // Entries must reach the log in order, so the loop compresses them itself.
+        std::vector<Bytes> packed;
+        if (Bytes whole = events_.compresses && events_.compresses() ? compress_entry(entry->pieces) : Bytes{};
+            !whole.empty())
+            packed.push_back(std::move(whole));
+        Result<log::Index> result = co_await (packed.empty() ? log_.append_checksummed(entry->pieces, entry->crc)
+                                                             : log_.append(std::move(packed)));
         completed(*entry, std::move(result));
     }
 }

@@ -86,20 +86,22 @@ std::vector<ReadAhead::Track*> ReadAhead::with_neighbours(Track& track, const Ro
     const TieredExtent& own = track.listed.back();
     std::vector<Track*> all{&track};
     std::uint64_t begin = own.position;
-    std::uint64_t end = begin + own.length;
-    std::uint64_t wanted = own.length;
+    std::uint64_t end = own.stored_end();
+    std::uint64_t wanted = own.stored_length();
+    std::uint64_t saved = own.length - wanted;  // by compression; memory needs room for these bytes too
     const auto join = [&](Track& other) {
         const TieredExtent& extent = other.listed.back();
         const std::uint64_t from = std::min(begin, extent.position);
-        const std::uint64_t to = std::max(end, extent.position + extent.length);
-        const std::uint64_t sum = wanted + extent.length;
+        const std::uint64_t to = std::max(end, extent.stored_end());
+        const std::uint64_t sum = wanted + extent.stored_length();
+        const std::uint64_t grows_by = saved + extent.length - extent.stored_length();
         if (extent.object != own.object || to - from > sum + sum / kWantedPerGapByte ||
-            to - from > std::min(kSharedRequestBytes, room().bytes_max() / 16))
+            to - from + grows_by > std::min(kSharedRequestBytes, room().bytes_max() / 16))
             return false;
         const bool is_far_ahead =
             other.ahead() > 2 * window(other) + extent.length || other.slots.size() >= 2 * kAheadExtentsMax;
         if (is_far_ahead || loader_.has(extent) || slot_at(other.key, other.end())) return true;
-        std::tie(begin, end, wanted) = std::tuple{from, to, sum};
+        std::tie(begin, end, wanted, saved) = std::tuple{from, to, sum, grows_by};
         all.push_back(&other);
         return true;
     };

@@ -285,7 +285,7 @@ Task<Result<Bytes>> Reader::load_entry(log::Index index) {
     const DataCache::ReadKey key{container_, OwnerEpoch{}, index.number(), 0};
     Bytes body = sources_.cache.find_read(key);
     if (!body.empty()) co_return body;
-    MR_CO_TRY(body, co_await sources_.log.read(index, 0, kMaxEntryBytes));
+    MR_CO_TRY(body, co_await read_whole_entry(sources_.log, index));
     sources_.cache.keep_read(key, body);
     co_return body;
 }

@@ -71,7 +71,7 @@ Task<Result<void>> Replay::run(Executor executor, Settlement& settlement) {
 
 Task<Result<Bytes>> Replay::read_entry(log::Index index, Settlement& settlement) {
     for (Backoff retry = kUnreachableLogBackoff;;) {
-        Result<Bytes> body = co_await log_.read(index, 0, kMaxEntryBytes);
+        Result<Bytes> body = co_await read_whole_entry(log_, index);
         if (body || !body.error().is(ErrorCode::kUnavailable)) co_return body;
         if (retry.at_longest()) {
             // A new owner may have truncated the entry, and then it never becomes readable.

@@ -266,7 +266,7 @@ TEST(Snapshot, OneFormOfEachIsAccepted) {
 
 TEST(Snapshot, NewerVersionsAreToldFromDamage) {
     ByteBuffer body = encoded(example_snapshot());
-    body[0] = std::byte{5};
+    body[0] = std::byte{kCompressedSnapshotVersion + 1};
     EXPECT_EQ(decode_snapshot(body.view()).error().code(), ErrorCode::kUnsupported);
     ByteBuffer anchor;
     anchor.append(encode_anchor({object_of(9), Lsn{40}, 300, 1}).view());

@@ -77,7 +77,8 @@ Task<Result<CheckedObject>> check_object(storage::ObjectStorage& storage, storag
         MR_CO_TRY_VOID(co_await tiering::read_body(storage, name, nullptr));
     }
     for (const tiering::StoredExtent& extent : object.footer.extents) {
-        const Result<Bytes> bytes = co_await tiering::read_extent(storage, name, extent);
+        const Result<Bytes> bytes =
+            co_await tiering::read_extent(storage, name.container, extent.in({name.epoch, name.sequence}));
         if (!bytes) co_return bytes.error();
     }
     co_return std::move(object);

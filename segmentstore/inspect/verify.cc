@@ -197,6 +197,7 @@ private:
         for (const Reference& reference : found->second) {
             const TieredExtent& extent = reference.extent;
             tiering::StoredExtent stored{reference.segment, extent.offset, extent.position, extent.length, extent.crc};
+            if (extent.is_compressed()) stored.packed = extent.stored_length();
             // A footer lists its extents sorted by position.
             const auto at = std::lower_bound(
                 footer.extents.begin(), footer.extents.end(), stored.position,

@@ -21,7 +21,7 @@ container::AttributeId key_of(const AttributeId& id) { return {id.bytes}; }
 container::AttributeOutcome stored_figure(const container::Container& container, std::string_view segment,
                                           StoredFigure figure, std::uint32_t containers) {
     const container::InfoOutcome info = container.info(segment);
-    if (figure >= StoredFigure::kPartition) {
+    if (figure == StoredFigure::kPartition || figure == StoredFigure::kCleanedBytes) {
         const topics::SegmentHandle own = container.find(segment);
         if (!own || !own->committed.exists || own->committed.deleted || !own->topic ||
             topics::frames_of(*own).role != container::TopicRole::kPartition)
@@ -34,7 +34,8 @@ container::AttributeOutcome stored_figure(const container::Container& container,
     const auto stored = container.stored_bytes();
     const std::uint64_t value = figure == StoredFigure::kContainers  ? containers
                                 : figure == StoredFigure::kLiveBytes ? stored.live
-                                                                     : stored.dead;
+                                : figure == StoredFigure::kDeadBytes ? stored.dead
+                                                                     : stored.stored;
     return {info.status, info.depends_on, static_cast<std::int64_t>(value)};
 }
 

@@ -9,4 +9,4 @@ millrace_library(state
     segment_table_compaction.cc segment_table_merges.cc segment_table_shelves.cc segment_table_topics.cc
     segment_table_windows.cc shelf_format.cc shelves.cc snapshot.cc tiered_map.cc time_index.cc
     topic_change.cc topic_codec.cc topic_snapshot.cc
-  USES base kafka_batch log model runtime telemetry)
+  USES base compression kafka_batch log model runtime telemetry)

@@ -39,6 +39,9 @@ ContainerMetrics::ContainerMetrics(ContainerId id)
       storage_dead_bytes{telemetry::gauge("millrace_segmentstore_storage_dead_bytes",
                                           "Bytes of deleted, truncated or rewritten events still in long-term storage",
                                           of_container(id))},
+      storage_stored_bytes{telemetry::gauge(
+          "millrace_segmentstore_storage_stored_bytes",
+          "Space that the live and the dead bytes take in long-term storage after compression", of_container(id))},
       compacted_bytes{telemetry::counter("millrace_segmentstore_compacted_bytes_total",
                                          "Bytes of events that compaction has rewritten", of_container(id))},
       compaction_failures{telemetry::counter("millrace_segmentstore_compaction_failures_total",

@@ -24,6 +24,7 @@ struct ContainerMetrics {
     telemetry::Gauge& untiered_bytes;  // log bytes, including entry overhead
     telemetry::Gauge& storage_live_bytes;
     telemetry::Gauge& storage_dead_bytes;
+    telemetry::Gauge& storage_stored_bytes;
     telemetry::Counter& compacted_bytes;
     telemetry::Counter& compaction_failures;
     telemetry::Counter& scrubbed_bytes;

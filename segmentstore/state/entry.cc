@@ -7,6 +7,7 @@
 
 #include "common/base/binary.h"
 #include "common/base/error_reasons.h"
+#include "common/compression/zstd.h"
 #include "common/runtime/mutant.h"
 
 namespace millrace::container {
@@ -27,6 +28,35 @@ void encode_entry_header(const EntryHeader& header, ByteBuffer& out) {
     writer.u32(header.continuing_bytes);
 }
 
+Bytes compress_entry(std::span<const Bytes> pieces) {
+    // A smaller entry fills one block of a journal either way, and its writer waits for the least delay.
+    constexpr std::size_t kCompressedFromBytes = 4096;
+    std::size_t size = 0;
+    for (const Bytes& piece : pieces) size += piece.size();
+    if (size < kCompressedFromBytes) return {};
+    ByteBuffer stored;
+    LittleEndianWriter head{stored};
+    head.u32(kCompressedEntryFormat);
+    head.u32(static_cast<std::uint32_t>(size));
+    return zstd::compress(pieces, stored) ? Bytes::copy_of(stored.view()) : Bytes{};
+}
+
+Result<Bytes> expand_entry(Bytes stored) {
+    LittleEndianReader head{stored.view()};
+    if (head.u32() != kCompressedEntryFormat) return stored;
+    const std::uint32_t size = head.u32();
+    ByteBuffer entry;
+    entry.resize(std::min<std::size_t>(size, kMaxEntryBytes));
+    if (head.failed() || size != entry.size() || !zstd::expand(head.bytes(head.remaining()), entry.mutable_view()))
+        return Error{ErrorCode::kCorrupt, "a compressed entry does not expand to its stated size"};
+    return Bytes{std::move(entry)};
+}
+
+Task<Result<Bytes>> read_whole_entry(log::DurableLog& log, log::Index index) {
+    MR_CO_TRY(Bytes stored, co_await log.read(index, 0, kMaxEntryBytes));
+    co_return expand_entry(std::move(stored));
+}
+
 Result<EntryHeader> decode_entry_header(ByteView body) {
     LittleEndianReader in{body};
     const std::uint8_t format = in.u8();
@@ -35,9 +65,9 @@ Result<EntryHeader> decode_entry_header(ByteView body) {
     EntryHeader header;
     header.continuing_bytes = in.u32();
     if (in.failed()) return Error{ErrorCode::kCorrupt, "it is shorter than an entry's header"};
-    if (format > kContainerFormat) {
-        return Error{ErrorCode::kUnsupported,
-                     "its format is " + std::to_string(format) + kVersionReadsUpTo + std::to_string(kContainerFormat)};
+    if (format > kCompressedEntryFormat) {
+        return Error{ErrorCode::kUnsupported, "its format is " + std::to_string(format) + kVersionReadsUpTo +
+                                                  std::to_string(kCompressedEntryFormat)};
     }
     if (format != kContainerFormat || (flags & ~kFirstOfEpoch) != 0 || zero != 0 ||
         header.continuing_bytes > in.remaining()) {

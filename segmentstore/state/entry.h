@@ -2,10 +2,11 @@
 //
 // Splits operations into log entries (docs/formats/container.md). An operation exists only if all its bytes are
 // committed, and a joined append only with the next operation. The first entry of an epoch starts a new operation and
-// voids any unfinished one. Pure.
+// voids any unfinished one. Pure, except for read_whole_entry().
 #pragma once
 
 #include <cstdint>
+#include <span>
 #include <vector>
 
 #include "common/base/bytes.h"
@@ -17,6 +18,8 @@
 namespace millrace::container {
 
 inline constexpr std::uint8_t kContainerFormat = 1;
+// An entry of this format holds one of the first format, compressed.
+inline constexpr std::uint8_t kCompressedEntryFormat = 2;
 inline constexpr std::size_t kEntryHeaderBytes = 8;
 inline constexpr std::size_t kMaxEntryBytes = log::DurableLog::kMaxEntryBytes;
 // A partition has fewer open segments than this.
@@ -30,6 +33,13 @@ struct EntryHeader {
 void encode_entry_header(const EntryHeader& header, ByteBuffer& out);
 // Errors: kCorrupt, kUnsupported (a newer format).
 Result<EntryHeader> decode_entry_header(ByteView body);
+
+// Returns the compressed form of an entry, or nothing if it would save too little.
+Bytes compress_entry(std::span<const Bytes> pieces);
+// Returns the entry in the first format. Errors: kCorrupt.
+Result<Bytes> expand_entry(Bytes stored);
+// Reads a whole entry, and expands it. Errors: those of both steps.
+Task<Result<Bytes>> read_whole_entry(log::DurableLog& log, log::Index index);
 
 // One part of an operation. Parts lie in consecutive entries, and all but the last extend to the end of their entry.
 struct OperationPart {

@@ -26,7 +26,7 @@ std::optional<std::vector<TieredExtent>> decode_listed_extents(ByteView bytes, s
     }
     for (auto extent = extents.rbegin(); extent != extents.rend(); ++extent) {
         const std::int64_t covered = extent->end();
-        if (extent->length == 0 || extent->span < 0 || covered > end) return std::nullopt;
+        if (extent->length == 0 || extent->span <= -std::int64_t{extent->length} || covered > end) return std::nullopt;
         extent->offset = end -= covered;
     }
     return extents;

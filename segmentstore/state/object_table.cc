@@ -105,6 +105,7 @@ StoredBytes stored_bytes(const ObjectTable& table) {
         if (object.role == ObjectTable::Role::kPast) continue;
         sum.live += object.live_bytes;
         sum.dead += object.dead_bytes();
+        sum.stored += object.bytes > 0 ? object.stored_bytes() : object.live_bytes;
         if (!object.in_use() || object.dead_bytes() == 0) continue;
         if (sum.oldest_dead_ms == 0 || object.dirty_since_ms < sum.oldest_dead_ms)
             sum.oldest_dead_ms = object.dirty_since_ms;

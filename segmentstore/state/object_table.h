@@ -6,6 +6,7 @@
 // snapshot holds them. The table omits the members of index objects. Pure.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <utility>
@@ -41,12 +42,17 @@ public:
         std::int64_t dirty_since_ms = 0;  // the wall time at which the first of these bytes died; 0 if all are live
         std::int64_t replaced_ms = 0;     // the wall time at which compaction replaced it, or 0
 
+        // All sizes here count the bytes of segments. The storage holds this many fewer, thanks to compression.
+        std::uint64_t saved_bytes = 0;
+        bool tried_compression = false;  // a copy would not be much smaller; for an index, this holds for all members
+
         // Snapshots omit these.
         std::uint64_t live_bytes = 0;
         std::int64_t shrunk_ms = 0;  // the wall time at which bytes last died
         bool aside = false;          // planned beside the windows, so a later plan does not abandon it
 
         bool in_use() const { return written && !snapshot && dead_since == Lsn{}; }
+        std::uint64_t stored_bytes() const { return bytes - std::min(saved_bytes, bytes); }
         std::uint64_t dead_bytes() const { return bytes > live_bytes ? bytes - live_bytes : 0; }
         bool operator==(const Object&) const = default;
     };
@@ -97,6 +103,7 @@ private:
 struct StoredBytes {
     std::uint64_t live = 0;
     std::uint64_t dead = 0;           // deleted or truncated bytes, and the old copies of compacted ones
+    std::uint64_t stored = 0;         // the space that both take after compression
     std::int64_t oldest_dead_ms = 0;  // since when an object in use has had dead bytes; 0 if none has
 };
 StoredBytes stored_bytes(const ObjectTable& table);

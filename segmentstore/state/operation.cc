@@ -68,6 +68,9 @@ std::uint8_t stored_type(const Operation& operation) {
     const auto* planned = std::get_if<ObjectPlanned>(&operation.what);
     if (planned != nullptr && planned->aside) return kPlannedAsideType;
     const auto* tiered = std::get_if<WindowTiered>(&operation.what);
+    if (tiered != nullptr && (tiered->tried_compression ||
+                              std::ranges::any_of(tiered->runs, [](const auto& run) { return run.packed > 0; })))
+        return kCompressedWindowType;
     if (tiered != nullptr && tiered->side_object != ObjectId{}) return kSplitWindowType;
     const auto* create = std::get_if<CreateSegment>(&operation.what);
     if (create != nullptr && create->topic) return kTopicCreationType;
@@ -85,7 +88,58 @@ OperationType type_of_stored(std::uint8_t type) {
     if (type == kPlannedAsideType) return OperationType::kObjectPlanned;
     if (type == kTopicCreationType) return OperationType::kCreateSegment;
     if (type == kTopicTruncationType) return OperationType::kTruncateSegment;
-    return type == kSplitWindowType ? OperationType::kWindowTiered : static_cast<OperationType>(type);
+    if (type == kSplitWindowType || type == kCompressedWindowType) return OperationType::kWindowTiered;
+    return static_cast<OperationType>(type);
+}
+
+// Each later form of a window has the fields of the earlier ones.
+void encode_window(const WindowTiered& tiered, std::uint8_t type, LittleEndianWriter& out) {
+    encode_object_id(tiered.object, out);
+    if (type >= kSplitWindowType) encode_object_id(tiered.side_object, out);
+    if (type >= kCompressedWindowType) out.u8(tiered.tried_compression ? 1 : 0);
+    out.u64(tiered.cursor.index.number());
+    out.u64(tiered.cursor.lsn.number());
+    out.u32(static_cast<std::uint32_t>(tiered.runs.size()));
+    for (const WindowTiered::Run& run : tiered.runs) {
+        out.u64(run.segment.number());
+        out.i64(run.offset);
+        out.u64(run.position);
+        out.u32(run.length);
+        out.u32(run.crc);
+        if (type >= kSplitWindowType) out.u8(run.aside ? 1 : 0);
+        if (type >= kCompressedWindowType) out.u32(run.packed);
+    }
+}
+
+// The caller checks whether `in` has failed.
+Result<WindowTiered> decode_window(std::uint8_t type, LittleEndianReader& in) {
+    const bool has_side = type >= kSplitWindowType;
+    const bool has_packed = type >= kCompressedWindowType;
+    const auto flag = [&in] {
+        const std::uint8_t value = in.u8();
+        if (value > 1) in.fail();
+        return value == 1;
+    };
+    WindowTiered tiered;
+    tiered.object = decode_object_id(in);
+    if (has_side) tiered.side_object = decode_object_id(in);
+    if (has_side && (tiered.object == ObjectId{} || (!has_packed && tiered.side_object == ObjectId{}))) in.fail();
+    tiered.tried_compression = has_packed && flag();
+    tiered.cursor.index = log::Index{in.u64()};
+    tiered.cursor.lsn = Lsn{in.u64()};
+    const std::uint32_t runs = in.u32();
+    if (runs != in.remaining() / (kRunBytes + (has_side ? 1 : 0) + (has_packed ? 4 : 0)))
+        return operation_corrupt("a tiered window has a wrong number of runs");
+    tiered.runs.resize(runs);
+    bool needs_form = tiered.tried_compression;
+    for (WindowTiered::Run& run : tiered.runs) {
+        run = {SegmentKey{in.u64()},     in.i64(), in.u64(), in.u32(), in.u32(), has_side && flag(),
+               has_packed ? in.u32() : 0};
+        if ((run.aside && tiered.side_object == ObjectId{}) || (run.packed > 0 && run.packed >= run.length)) in.fail();
+        needs_form = needs_form || run.packed > 0;
+    }
+    if (needs_form != has_packed) in.fail();
+    return tiered;
 }
 
 }  // namespace
@@ -146,21 +200,7 @@ std::uint32_t encode_operation_head(const Operation& operation, std::size_t data
         out.u64(changing->segment.number());
         put_partition_change(changing->change, out);
     } else {
-        const auto& tiered = std::get<WindowTiered>(operation.what);
-        const bool is_split = tiered.side_object != ObjectId{};
-        encode_object_id(tiered.object, out);
-        if (is_split) encode_object_id(tiered.side_object, out);
-        out.u64(tiered.cursor.index.number());
-        out.u64(tiered.cursor.lsn.number());
-        out.u32(static_cast<std::uint32_t>(tiered.runs.size()));
-        for (const WindowTiered::Run& run : tiered.runs) {
-            out.u64(run.segment.number());
-            out.i64(run.offset);
-            out.u64(run.position);
-            out.u32(run.length);
-            out.u32(run.crc);
-            if (is_split) out.u8(run.aside ? 1 : 0);
-        }
+        encode_window(std::get<WindowTiered>(operation.what), stored_type(operation), out);
     }
     const std::size_t total = head.size() + data_bytes;
     MR_CHECK(total <= kMaxOperationBytes);
@@ -264,28 +304,7 @@ Result<DecodedOperation> decode_operation(ByteView bytes) {
             break;
         }
         case OperationType::kWindowTiered: {
-            WindowTiered tiered;
-            const bool is_split = header.type == kSplitWindowType;
-            tiered.object = decode_object_id(in);
-            if (is_split) tiered.side_object = decode_object_id(in);
-            if (is_split && (tiered.object == ObjectId{} || tiered.side_object == ObjectId{})) in.fail();
-            tiered.cursor.index = log::Index{in.u64()};
-            tiered.cursor.lsn = Lsn{in.u64()};
-            const std::uint32_t runs = in.u32();
-            if (runs != in.remaining() / (kRunBytes + (is_split ? 1 : 0)))
-                return operation_corrupt("a tiered window has a wrong number of runs");
-            tiered.runs.resize(runs);
-            for (WindowTiered::Run& run : tiered.runs) {
-                run.segment = SegmentKey{in.u64()};
-                run.offset = in.i64();
-                run.position = in.u64();
-                run.length = in.u32();
-                run.crc = in.u32();
-                const std::uint8_t aside = is_split ? in.u8() : 0;
-                if (aside > 1) in.fail();
-                run.aside = aside == 1;
-            }
-            decoded.operation.what = std::move(tiered);
+            MR_TRY(decoded.operation.what, decode_window(header.type, in));
             break;
         }
         case OperationType::kMergeSegment:

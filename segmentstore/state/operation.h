@@ -51,6 +51,8 @@ inline constexpr std::uint8_t kTopicCreationType = 12;
 inline constexpr std::uint8_t kTopicTruncationType = 13;
 // Likewise for an Append that is joined to the next operation.
 inline constexpr std::uint8_t kJoinedAppendType = 15;
+// Likewise for a WindowTiered that has been through compression.
+inline constexpr std::uint8_t kCompressedWindowType = 17;
 
 // 128 bits chosen by a client. Writers' ids are attributes too: their value is the number of the last event.
 using AttributeId = WriterId;
@@ -180,13 +182,15 @@ struct WindowTiered {
         std::uint64_t position = 0;
         std::uint32_t length = 0;
         std::uint32_t crc = 0;
-        bool aside = false;  // it lies in `side_object`
+        bool aside = false;        // it lies in `side_object`
+        std::uint32_t packed = 0;  // its size in the object if it is compressed, and otherwise 0
         bool operator==(const Run&) const = default;
     };
     ObjectId object;
     LogPosition cursor;
-    std::vector<Run> runs;   // each segment's runs are sorted by offset
-    ObjectId side_object{};  // holds the small runs of a window that also has large ones
+    std::vector<Run> runs;           // each segment's runs are sorted by offset
+    ObjectId side_object{};          // holds the small runs of a window that also has large ones
+    bool tried_compression = false;  // on all runs
     bool operator==(const WindowTiered&) const = default;
 };
 

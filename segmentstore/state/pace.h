@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "common/runtime/clock.h"
+#include "common/runtime/offload.h"
 #include "segmentstore/state/gather_memory.h"
 
 namespace millrace::tiering {
@@ -54,6 +55,14 @@ public:
     std::size_t uncached_window_bytes() const { return std::max<std::size_t>(cache_bytes_ / 8, 4 * 1024 * 1024); }
     std::size_t gather_bytes_max() const { return 2 * uncached_window_bytes(); }
     GatherMemory& gather_memory() { return gather_memory_; }
+
+    // Extents are compressed and expanded beside the loop. Each has its own queue, so readers do not wait for windows.
+    void use_threads(BlockingPool& pool) {
+        compression_.use(pool);
+        expansion_.use(pool);
+    }
+    Offload& compression() { return compression_; }
+    Offload& expansion() { return expansion_; }
 
     // Returns when a container that has just had a turn may begin its next one (see turns.h). The containers take turns
     // one after another. The rests shrink as the bytes still to move grow from a quarter to half of the cache.
@@ -135,6 +144,8 @@ private:
     std::uint64_t replay_credit_ = 0;  // bytes that pass without an interval
     std::vector<const CompactionPlace*> compactions_;
     GatherMemory gather_memory_;
+    Offload compression_;
+    Offload expansion_;
 };
 
 }  // namespace millrace::tiering

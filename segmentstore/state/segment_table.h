@@ -242,6 +242,7 @@ private:
         struct Part {
             std::uint64_t bytes = 0;
             std::uint64_t live_bytes = 0;
+            std::uint64_t saved_bytes = 0;
             std::uint64_t live_runs = 0;
         };
         Part parts[2]{};  // the object and the side object

@@ -22,7 +22,10 @@ void SegmentTable::apply_tiered(WindowTiered tiered, Lsn lsn) {
     if (watcher_ != nullptr) by_key_.for_each([this](const auto& segment) { before_change(*segment); });
     cursor_ = tiered.cursor;
     window_.emplace(std::move(tiered), lsn, untiered_.size());
-    for (const WindowTiered::Run& run : window_->tiered.runs) window_->parts[run.aside].bytes += run.length;
+    for (const WindowTiered::Run& run : window_->tiered.runs) {
+        window_->parts[run.aside].bytes += run.length;
+        if (run.packed > 0) window_->parts[run.aside].saved_bytes += run.length - run.packed;
+    }
     if (merged_sources_ > 0) add_runs_between_sources();
     if (!spreads_windows_) finish_window();
 }
@@ -34,7 +37,7 @@ Segment* SegmentTable::segment_needing(const WindowTiered::Run& run) const {
 
 TieredExtent SegmentTable::use_run(const WindowTiered::Run& run, const Segment& segment) {
     const ObjectId object = run.aside ? window_->tiered.side_object : window_->tiered.object;
-    const TieredExtent extent{object, run.offset, run.position, run.length, run.crc};
+    const TieredExtent extent{object, run.offset, run.position, run.length, run.crc, -std::int64_t{run.packed}};
     ++window_->parts[run.aside].live_runs;
     window_->parts[run.aside].live_bytes += extent.bytes_from(segment.committed.start_offset);
     return extent;
@@ -45,6 +48,8 @@ void SegmentTable::note_written(ObjectId id, const Window::Part& part) {
     ObjectTable::Object& object = *objects_.find(id);
     object.bytes = part.bytes;
     object.live_bytes = part.live_bytes;
+    object.saved_bytes = part.saved_bytes;
+    object.tried_compression = window_->tiered.tried_compression;
     object.bulk =
         part.bytes >= kBulkFromBytes && std::cmp_greater(part.bytes / kBulkBytesPerMs, operation_ms_ - window_ms_);
     objects_.settle(id, std::max(operation_ms_, ObjectTable::kLongAgo), window_->lsn);

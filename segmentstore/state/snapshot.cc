@@ -22,6 +22,10 @@ constexpr std::size_t kSnapshotExtentBytes = 40;
 constexpr std::size_t kMinSegmentBytes = 70;
 constexpr std::size_t kObjectBytes = 34;
 constexpr std::size_t kPastRunBytes = 68;
+// The flags of an object.
+constexpr unsigned kIsBulk = 1;
+constexpr unsigned kTriedCompression = 2;
+constexpr unsigned kHasSavedBytes = 4;
 
 Error snapshot_corrupt(std::string what) { return {ErrorCode::kCorrupt, std::move(what)}; }
 
@@ -54,10 +58,14 @@ ObjectTable::Object take_listed_object(LittleEndianReader& in, std::uint32_t ver
     if (version < kCompactedSnapshotVersion) return object;
     object.role = static_cast<ObjectTable::Role>(in.u8());
     object.level = in.u8();
-    object.bulk = take_bool(in);
+    const unsigned flags = in.u8();
+    object.bulk = (flags & kIsBulk) != 0;
+    object.tried_compression = (flags & kTriedCompression) != 0;
     object.bytes = in.u64();
     object.dirty_since_ms = in.i64();
     object.replaced_ms = in.i64();
+    object.saved_bytes = flags >= kHasSavedBytes ? in.u64() : 0;
+    if (flags >= (object.saved_bytes > 0 ? 2 : 1) * kHasSavedBytes) in.fail();
     if (object.role > ObjectTable::Role::kPast || object.dirty_since_ms < 0 || object.replaced_ms < 0) in.fail();
     return object;
 }
@@ -260,10 +268,12 @@ void encode_snapshot_object(const ObjectTable::Object& object, ByteBuffer& bytes
     out.u64(object.dead_since.number());
     out.u8(static_cast<std::uint8_t>(object.role));
     out.u8(object.level);
-    out.u8(object.bulk ? 1 : 0);
+    out.u8(static_cast<std::uint8_t>((object.bulk ? kIsBulk : 0) | (object.tried_compression ? kTriedCompression : 0) |
+                                     (object.saved_bytes > 0 ? kHasSavedBytes : 0)));
     out.u64(object.bytes);
     out.i64(object.dirty_since_ms);
     out.i64(object.replaced_ms);
+    if (object.saved_bytes > 0) out.u64(object.saved_bytes);
 }
 
 std::optional<std::vector<ObjectTable::Object>> decode_snapshot_objects(ByteView bytes) {
@@ -299,9 +309,9 @@ Result<std::pair<std::uint64_t, std::uint32_t>> decode_snapshot_end(ByteView byt
 Result<Snapshot> decode_snapshot(ByteView body) {
     LittleEndianReader in{body};
     const std::uint32_t version = in.u32();
-    if (!in.failed() && version > kPartedSnapshotVersion) {
+    if (!in.failed() && version > kCompressedSnapshotVersion) {
         return Error{ErrorCode::kUnsupported, "the snapshot has version " + std::to_string(version) + kProgramReads +
-                                                  std::to_string(kPartedSnapshotVersion)};
+                                                  std::to_string(kCompressedSnapshotVersion)};
     }
     Snapshot snapshot;
     snapshot.head.version = version;

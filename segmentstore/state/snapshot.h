@@ -26,6 +26,8 @@ namespace millrace::container {
 inline constexpr std::uint32_t kCompactedSnapshotVersion = 3;
 // A container writes this version only if it needs a part.
 inline constexpr std::uint32_t kPartedSnapshotVersion = 4;
+// Likewise if an object has been through compression.
+inline constexpr std::uint32_t kCompressedSnapshotVersion = 5;
 inline constexpr std::size_t kSnapshotEndBytes = 24;
 
 // Names the newest snapshot. The log stores it in the same step in which it is truncated.

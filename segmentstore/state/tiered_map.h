@@ -27,11 +27,16 @@ struct TieredExtent {
     ObjectId object;
     std::int64_t offset = 0;     // the offset in the segment
     std::uint64_t position = 0;  // the byte offset in the object
-    std::uint32_t length = 0;
-    std::uint32_t crc = 0;
-    std::int64_t span = 0;  // for a page, the bytes of the segment that its extents cover
+    std::uint32_t length = 0;    // without compression
+    std::uint32_t crc = 0;       // likewise
+    // For a page, the bytes of the segment that its extents cover. For a compressed extent, its negated size in the
+    // object: a server may hold millions of extents, so that size gets no field of its own.
+    std::int64_t span = 0;
 
     bool is_page() const { return span > 0; }
+    bool is_compressed() const { return span < 0; }
+    std::uint32_t stored_length() const { return is_compressed() ? static_cast<std::uint32_t>(-span) : length; }
+    std::uint64_t stored_end() const { return position + stored_length(); }
     std::int64_t end() const { return offset + (is_page() ? span : length); }
     // The bytes that it covers at or after `start`.
     std::uint64_t bytes_from(std::int64_t start) const {

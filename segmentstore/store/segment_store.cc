@@ -224,6 +224,8 @@ void SegmentStoreImpl::make_hosts() {
     options.tiering.storage_has_reserve = storage_->room_to_reclaim() < storage::ObjectStorage::kMaxObjectBytes;
     options.tiering.max_age = options_.tiering_age_max;
     options.tiering.level = options_.level;
+    options.tiering.compression = options_.compression;
+    options.tiering.compresses_log = options_.compresses_log;
     options.tiering.erase_within = options_.erase_after / 2;
     options.tiering.grace = options_.compaction_grace;
     options.tiering.compaction_bytes_per_second = options_.compaction_rate;

@@ -28,6 +28,7 @@
 #include "segmentstore/storage/object_storage.h"
 #include "segmentstore/store/container_status.h"
 #include "segmentstore/store/session_factory.h"
+#include "segmentstore/tiering/compression.h"
 
 namespace millrace::keyvalue {
 class Engine;
@@ -85,6 +86,8 @@ struct SegmentStoreOptions {
     // age. A small journal.total_bytes_max lowers the size.
     std::uint64_t tiering_window_bytes = kTieringWindowBytes.initial;
     std::chrono::nanoseconds tiering_age_max = kTieringAgeMax.initial;
+    tiering::Compression compression = tiering::Compression::kOn;
+    bool compresses_log = false;
     // The feature level, for the containers and the ports. Any thread that runs containers.
     FeatureLevel level = [] { return kNewestLevel; };
     std::uint64_t compaction_rate = kCompactionRate.initial;  // in bytes per second, for each loop

@@ -63,6 +63,7 @@ Shard::Shard(Runtime runtime, ShardCommons& commons, std::size_t loop)
                 .loops = commons.loops,
                 .loop_of = commons.loop_of} {
     set_reports();
+    cache_.pace().use_threads(runtime_.blocking);
     if (commons.container_loops > 1)
         credits_.share(commons.admitted_bytes, commons.options.admitted_bytes_max / 4 / commons.container_loops);
 }

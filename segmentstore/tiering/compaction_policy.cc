@@ -41,10 +41,11 @@ std::int64_t whole_ms(std::chrono::nanoseconds time) {
 CompactionJob job_of(JobKind kind, const Candidates& candidates, std::uint64_t bytes_max) {
     CompactionJob job{kind, {}};
     const Listed& first = *candidates.front();
+    const bool keeps_level = kind == JobKind::kReclaim || kind == JobKind::kCompress;
     std::uint64_t bytes = 0;
     std::uint64_t extents = 0;
     for (const Listed* object : candidates) {
-        if (object->role != first.role || (kind == JobKind::kReclaim && object->level != first.level)) continue;
+        if (object->role != first.role || (keeps_level && object->level != first.level)) continue;
         bytes += object->live_bytes;
         extents += object->live_extents;
         const bool fits = bytes <= bytes_max && extents <= kJobExtentsMax && job.objects.size() < kJobObjectsMax;
@@ -126,6 +127,17 @@ std::optional<CompactionJob> choose_space(Candidates dirty, std::uint64_t live, 
     return job_that_cleans(dirty, options);
 }
 
+// The lowest index is opened first, and only once no plain object is in memory. That keeps few lists in memory.
+std::optional<CompactionJob> choose_compression(const Candidates& plain, const TieringOptions& options) {
+    if (plain.empty()) return std::nullopt;
+    Candidates events = plain;
+    std::erase_if(events, [](const Listed* object) { return object->role != ListedRole::kData; });
+    // Retention takes the oldest objects first, so the newest gain most.
+    std::ranges::reverse(events);
+    if (!events.empty()) return job_of(JobKind::kCompress, events, options.window_bytes);
+    return CompactionJob{JobKind::kCompress, {std::ranges::min(plain, {}, &Listed::level)->id}};
+}
+
 bool is_joinable(const Listed& object, const TieringOptions& options) {
     return object.role == ListedRole::kData && object.level < kJoinsMax && !object.bulk &&
            object.live_bytes <= kJoinBytesMax / 4 && object.live_bytes / options.large_run_bytes < object.live_extents;
@@ -152,6 +164,7 @@ std::uint64_t shelved_references(const CompactionView& view, container::ObjectId
 std::optional<CompactionJob> choose_any_job(const CompactionView& view, const TieringOptions& options) {
     Candidates unmeasured;
     Candidates dirty;
+    Candidates plain;
     std::map<std::uint8_t, Candidates> joinable;   // by level
     std::map<std::uint8_t, Candidates> indexable;  // by the level that their index would have
     std::map<int, Candidates> pinned_past;         // by the order of their size
@@ -166,9 +179,11 @@ std::optional<CompactionJob> choose_any_job(const CompactionView& view, const Ti
         // A sealed segment gets no new run that would take the place of its last one.
         if (object.role == ListedRole::kPast && shelved > 0 && object.live_bytes <= kPastJoinBytesMax / 4)
             pinned_past[static_cast<int>(std::bit_width(object.live_bytes)) / 4].push_back(&object);
+        const bool is_plain = view.may_compress && object.role != ListedRole::kPast && !object.tried_compression;
+        if (is_plain) plain.push_back(&object);
         if (is_joinable(object, options)) {
             joinable[object.level].push_back(&object);
-        } else if (object.role != ListedRole::kPast && object.dead_bytes() == 0) {
+        } else if (object.role != ListedRole::kPast && object.dead_bytes() == 0 && !is_plain) {
             const int height = object.role == ListedRole::kIndex ? object.level + 1 : 0;
             indexable[static_cast<std::uint8_t>(height)].push_back(&object);
         }
@@ -191,7 +206,7 @@ std::optional<CompactionJob> choose_any_job(const CompactionView& view, const Ti
     for (const auto& [order, objects] : pinned_past) {
         if (objects.size() >= options.fan_in) return job_of(JobKind::kPast, objects, kPastJoinBytesMax);
     }
-    return std::nullopt;
+    return choose_compression(plain, options);
 }
 
 }  // namespace

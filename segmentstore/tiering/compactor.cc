@@ -11,6 +11,7 @@
 #include "common/runtime/rare.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/storage/refusal.h"
+#include "segmentstore/tiering/object_writer.h"
 
 namespace millrace::tiering {
 
@@ -67,9 +68,11 @@ Task<void> Compactor::run() {
     std::uint64_t jobs_seen = 0;
     // The writers of the previous owner get time to connect again.
     past_due_ = parts_.clock.now() + options_.max_age / 8;
+    parts_.steps.postpone_compression(options_.max_age / 8);
     while (!container.stopped()) {
         const std::optional<CompactionJob> job = next_job();
-        if (!job || job->kind == CompactionJob::Kind::kReclaim || job->kind == CompactionJob::Kind::kJoin)
+        if (!job || job->kind == CompactionJob::Kind::kReclaim || job->kind == CompactionJob::Kind::kJoin ||
+            job->kind == CompactionJob::Kind::kCompress)
             is_reclaiming_ = job && job->is_urgent;
         if (!is_reclaiming_) reclaimed_bytes_ = 0;
         if (!job) {
@@ -83,6 +86,7 @@ Task<void> Compactor::run() {
             parts_.on_progress();
             MonotonicTime look = parts_.clock.now() + options_.max_age;
             if (parts_.needs_space()) look = std::min(look, parts_.clock.now() + kUrgentLookRetries * options_.retry);
+            if (parts_.steps.compress_from > parts_.clock.now()) look = std::min(look, parts_.steps.compress_from);
             if (std::exchange(has_more_past_, false)) look = parts_.clock.now();
             for (const auto& [id, entry] : set_aside_) {
                 if (entry.until > parts_.clock.now()) look = std::min(look, entry.until);
@@ -156,10 +160,10 @@ std::optional<CompactionJob> Compactor::next_job() {
     const CompactionJob shelving{CompactionJob::Kind::kShelve, {}};
     looked_for_sealed_ = !looked_for_sealed_ && parts_.clock.now() >= shelving_due_ && may_shelve();
     if (looked_for_sealed_) return shelving;
-    const std::optional<CompactionJob> job =
-        choose_job({objects(), parts_.table.size(), now, [this](ObjectId id) { return is_set_aside(id); },
-                    parts_.needs_space(), lacks_of_space_ > 0, reclaimed_bytes_, &parts_.table.shelves()},
-                   options_);
+    const std::optional<CompactionJob> job = choose_job(
+        {objects(), parts_.table.size(), now, [this](ObjectId id) { return is_set_aside(id); }, parts_.needs_space(),
+         lacks_of_space_ > 0, reclaimed_bytes_, &parts_.table.shelves(), may_compress()},
+        options_);
     if (!job && has_more_to_shelve_) return shelving;
     return with_shelves(job);
 }
@@ -186,6 +190,12 @@ Task<Result<void>> Compactor::do_job(const CompactionJob& job) {
     using enum CompactionJob::Kind;
     if (job.kind == kMeasure) co_return co_await measure(job);
     if (job.kind == kShelve) co_return co_await shelve(job);
+    if (job.kind == kCompress) co_return co_await compress(job);
+    co_return co_await rewrite(job);
+}
+
+Task<Result<void>> Compactor::rewrite(const CompactionJob& job) {
+    using enum CompactionJob::Kind;
     MR_CO_TRY(const bool can_go_on, co_await take_back_users(job));
     if (!can_go_on) co_return ok();
     if (job.kind == kIndex) co_return co_await make_index(job);
@@ -203,26 +213,19 @@ Task<Result<void>> Compactor::do_job(const CompactionJob& job) {
 
 Task<Result<void>> Compactor::measure(const CompactionJob& job) {
     for (const ObjectId id : job.objects) {
-        const storage::ObjectName name = parts_.steps.name_of(id);
-        const auto read_trailer = [&]() -> Task<Result<ObjectTrailer>> {
-            MR_CO_TRY(const std::uint64_t size, co_await parts_.storage->size(name));
-            const std::uint64_t at = size - std::min<std::uint64_t>(size, kObjectTrailerBytes);
-            MR_CO_TRY(const Bytes bytes, co_await parts_.storage->read(name, at, kObjectTrailerBytes));
-            co_return decode_object_trailer(bytes.view());
-        };
-        const Result<ObjectTrailer> trailer = co_await read_trailer();
+        const Result<ObjectFooter> footer = co_await read_footer(*parts_.storage, parts_.steps.name_of(id));
         MR_CO_TRY_VOID(check_running());
-        // An object with a damaged trailer may still have intact extents, so it counts as having a dead byte.
-        if (!trailer && !trailer.error().is(ErrorCode::kCorrupt)) {
-            MR_CO_TRY_VOID(co_await skip_unreadable(id, trailer.error()));
+        // An object with a damaged footer may still have intact extents, so it counts as having a dead byte.
+        if (!footer && !footer.error().is(ErrorCode::kCorrupt)) {
+            MR_CO_TRY_VOID(co_await skip_unreadable(id, footer.error()));
             continue;
         }
         if (!is_in_use(id)) continue;
         MR_PROBE("compaction.measured");
         const container::Lsn lsn = parts_.table.begin_rearranging(now_ms());
         Object& object = *objects().find(id);
-        object.bytes =
-            trailer ? std::max(trailer->footer_begin - kObjectHeaderBytes, object.live_bytes) : object.live_bytes + 1;
+        object.bytes = footer ? std::max(footer->bytes(), object.live_bytes) : object.live_bytes + 1;
+        object.saved_bytes = footer ? footer->saved_bytes() : 0;
         const bool is_urgent = object.dirty_since_ms == ObjectTable::kEraseNow;
         objects().settle(id, is_urgent ? ObjectTable::kEraseNow : ObjectTable::kLongAgo, lsn);
     }

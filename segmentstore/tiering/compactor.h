@@ -98,6 +98,7 @@ private:
     // Returns whether the failure is worth a report.
     bool note_lack_of_space(const CompactionJob& job, const Error& error);
     Task<Result<void>> do_job(const CompactionJob& job);
+    Task<Result<void>> rewrite(const CompactionJob& job);
     Task<Result<void>> measure(const CompactionJob& job);
     std::int64_t now_ms() const { return parts_.clock.wall_now().time_since_epoch().count(); }
     container::ObjectTable& objects() { return parts_.table.objects(); }
@@ -128,8 +129,12 @@ private:
 
     // Defined in compactor_copy.cc.
     Task<Result<void>> copy(const CompactionJob& job);
-    // Writes one object, and replaces each share's extents with their copies. Returns the bytes that it holds.
-    Task<Result<std::uint64_t>> write_copies(ObjectId id, storage::Claim claim, std::vector<Share>& shares);
+    bool may_compress() const;
+    Task<Result<void>> compress(CompactionJob job);
+    // Whether samples of the object show that a copy would save enough.
+    Task<Result<bool>> would_shrink(ObjectId id);
+    // Writes the object, notes its sizes, and replaces each share's extents with their copies.
+    Task<Result<void>> write_copies(Object& output, storage::Claim claim, std::vector<Share>& shares);
     // Returns nothing if the unreadable extent must stay where it is.
     Bytes substitute(const container::Segment& segment, const container::TieredExtent& extent) const;
 
@@ -180,6 +185,7 @@ private:
     std::string failure_;
     int lacks_of_space_ = 0;  // the jobs in a row that did not fit
     bool retry_soon_ = false;
+    bool has_tried_removal_ = false;  // so the storage knows whether it keeps removed objects
     bool is_reclaiming_ = false;
     std::uint64_t reclaimed_bytes_ = 0;
     std::uint64_t jobs_ = 0;

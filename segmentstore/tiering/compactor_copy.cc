@@ -1,14 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The compactor's jobs that rewrite events: joins, and the reclaiming of dead bytes.
+// The compactor's jobs that rewrite events: joins, the reclaiming of dead bytes, and compression.
 #include <algorithm>
 #include <map>
 #include <set>
 #include <utility>
 
+#include "common/compression/zstd.h"
 #include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
 #include "segmentstore/tiering/compactor.h"
+#include "segmentstore/tiering/extent_codec.h"
 #include "segmentstore/tiering/object_writer.h"
 #include "segmentstore/tiering/source_reader.h"
 
@@ -16,15 +18,78 @@ namespace millrace::tiering {
 
 using container::TieredExtent;
 
+bool Compactor::may_compress() const {
+    return options_.compresses() && !parts_.needs_space() && !parts_.pace.is_urgent() &&
+           parts_.clock.now() >= parts_.steps.compress_from &&
+           (options_.compression == Compression::kAll || !parts_.storage->keeps_removed_objects());
+}
+
+Task<Result<void>> Compactor::compress(CompactionJob job) {
+    if (!has_tried_removal_) {
+        // A bucket tells only in its reply to a removal whether it keeps old versions. No object has the number 0.
+        MR_CO_TRY_VOID(co_await parts_.storage->remove(parts_.steps.name_of({parts_.log.epoch(), 0})));
+        has_tried_removal_ = true;
+        co_return ok();
+    }
+    if (objects().find(job.objects.front())->role == container::ObjectTable::Role::kIndex) {
+        job.kind = CompactionJob::Kind::kOpen;
+        co_return co_await rewrite(job);
+    }
+    for (const ObjectId id : std::exchange(job.objects, {})) {
+        const Result<bool> shrinks = co_await would_shrink(id);
+        MR_CO_TRY_VOID(check_running());
+        if (!shrinks) {
+            MR_CO_TRY_VOID(co_await skip_unreadable(id, shrinks.error()));
+        } else if (*shrinks) {
+            job.objects.push_back(id);
+        } else if (is_in_use(id)) {
+            MR_PROBE("compaction.stays_plain");
+            (void)parts_.table.begin_rearranging(now_ms());
+            objects().find(id)->tried_compression = true;
+        }
+    }
+    std::erase_if(job.objects, [this](ObjectId id) { return !is_in_use(id); });
+    co_return job.objects.empty() ? ok() : co_await rewrite(job);
+}
+
+Task<Result<bool>> Compactor::would_shrink(ObjectId id) {
+    constexpr std::uint64_t kSamples = 8;
+    // A copy costs requests, and a backup must take it again. So it has to save this share of the object.
+    constexpr double kLeastSaving = 1.0 / 8;
+    const storage::ObjectName name = parts_.steps.name_of(id);
+    MR_CO_TRY(const ObjectFooter footer, co_await read_footer(*parts_.storage, name));
+    const std::uint64_t step = (footer.bytes() - footer.saved_bytes()) / kSamples + 1;
+    std::uint64_t next = kObjectHeaderBytes + step / 2;
+    double saving = 0;
+    for (const StoredExtent& extent : footer.extents) {
+        // An extent stands for all sampled places that it holds.
+        double share = 0;
+        for (; next < extent.position + extent.stored_length(); next += step) share += 1.0 / kSamples;
+        if (share == 0 || extent.packed > 0) continue;
+        const std::size_t length = std::min<std::size_t>(extent.length, zstd::kSampleBytes);
+        MR_CO_TRY(const Bytes sample, co_await parts_.storage->read(name, extent.position, length));
+        const Bytes packed =
+            co_await parts_.pace.compression().run(length, [&sample] { return compress_extent({&sample, 1}); });
+        if (!packed.empty()) saving += share * (1 - static_cast<double>(packed.size()) / static_cast<double>(length));
+        if (saving >= kLeastSaving) break;
+    }
+    // Requests for small objects would otherwise follow each other without a pause.
+    MR_CO_TRY_VOID(co_await pay(kMaxExtentBytes));
+    co_return saving >= kLeastSaving;
+}
+
 Task<Result<void>> Compactor::copy(const CompactionJob& job) {
     const bool joins = job.kind == CompactionJob::Kind::kJoin;
     Object pattern;
+    pattern.tried_compression = options_.compresses();
     std::uint64_t live = 0;
     std::uint64_t dead = 0;
     for (const ObjectId id : job.objects) {
         const Object& source = *objects().find(id);
         pattern.level = static_cast<std::uint8_t>(source.level + (joins ? 1 : 0));
         pattern.bulk = pattern.bulk || source.bulk;
+        // Even with compression off, a copy that must free space may not be larger than its source.
+        if (job.is_urgent && source.saved_bytes > 0) pattern.tried_compression = true;
         live += source.live_bytes;
         dead += source.dead_bytes();
     }
@@ -47,7 +112,7 @@ Task<Result<void>> Compactor::copy(const CompactionJob& job) {
         if (shares.empty()) continue;
         Object output = pattern;
         MR_CO_TRY(output.id, co_await plan());
-        MR_CO_TRY(output.bytes, co_await write_copies(output.id, claim, shares));
+        MR_CO_TRY_VOID(co_await write_copies(output, claim, shares));
         if (output.bytes > 0) written.push_back(output);
     }
     if (written.empty()) co_return ok();
@@ -61,6 +126,8 @@ Task<Result<void>> Compactor::copy(const CompactionJob& job) {
     if (job.is_urgent) reclaimed_bytes_ += dead;
     if (joins)
         MR_PROBE("compaction.joined");
+    else if (job.kind == CompactionJob::Kind::kCompress)
+        MR_PROBE("compaction.compressed");
     else
         MR_PROBE("compaction.reclaimed");
     co_return ok();
@@ -73,16 +140,18 @@ Bytes Compactor::substitute(const container::Segment& segment, const TieredExten
     return parts_.table.cached_copy(parts_.steps.id(), segment.key, extent);
 }
 
-Task<Result<std::uint64_t>> Compactor::write_copies(ObjectId id, storage::Claim claim, std::vector<Share>& shares) {
+Task<Result<void>> Compactor::write_copies(Object& output, storage::Claim claim, std::vector<Share>& shares) {
+    const ObjectId id = output.id;
     auto created = co_await DataObjectWriter::create(*parts_.storage, parts_.steps.name_of(id), claim);
     if (!created) {
         if (created.error().is(ErrorCode::kAlreadyExists)) parts_.steps.compacted.use_up();
         co_return std::move(created).error();
     }
     DataObjectWriter& writer = **created;
+    if (output.tried_compression) writer.compress_on(parts_.pace.compression());
     std::vector<TieredExtent> wanted;
     for (const Share& share : shares) wanted.insert(wanted.end(), share.extents.begin(), share.extents.end());
-    SourceReader sources{*parts_.storage, parts_.steps.id(), std::move(wanted)};
+    SourceReader sources{*parts_.storage, parts_.steps.id(), std::move(wanted), parts_.pace.expansion()};
     std::map<ObjectId, Error> unreadable;
     std::set<ObjectId> skipped;
     std::size_t at = 0;
@@ -127,8 +196,7 @@ Task<Result<std::uint64_t>> Compactor::write_copies(ObjectId id, storage::Claim 
             }
         }
     }
-    const std::uint64_t bytes = writer.size() - kObjectHeaderBytes;
-    if (bytes == 0) co_return bytes;
+    if (writer.size() == kObjectHeaderBytes) co_return ok();
     MR_CO_TRY_VOID(co_await pay(writer.collected_bytes()));
     MR_CO_TRY_VOID(co_await before_finish());
     Result<ObjectFooter> finished = co_await writer.finish();
@@ -138,10 +206,12 @@ Task<Result<std::uint64_t>> Compactor::write_copies(ObjectId id, storage::Claim 
     auto share = shares.begin();
     for (const StoredExtent& extent : footer.extents) {
         while (share->segment->key.number() != extent.segment) ++share;
-        share->extents.push_back({id, extent.offset, extent.position, extent.length, extent.crc});
+        share->extents.push_back(extent.in(id));
     }
-    parts_.metrics.compacted_bytes.add(bytes);
-    co_return bytes;
+    output.bytes = footer.bytes();
+    output.saved_bytes = footer.saved_bytes();
+    parts_.metrics.compacted_bytes.add(output.bytes);
+    co_return ok();
 }
 
 }  // namespace millrace::tiering

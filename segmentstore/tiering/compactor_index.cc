@@ -46,9 +46,12 @@ Task<Result<void>> Compactor::make_index(const CompactionJob& job) {
     std::vector<Object> members;
     Object index;
     index.role = ObjectTable::Role::kIndex;
+    index.tried_compression = true;
     for (const ObjectId id : job.objects) {
         const Object& member = members.emplace_back(*objects().find(id));
         index.bytes += member.bytes;
+        index.saved_bytes += member.saved_bytes;
+        index.tried_compression = index.tried_compression && member.tried_compression;
         if (member.role == ObjectTable::Role::kIndex) index.level = static_cast<std::uint8_t>(member.level + 1);
     }
     MR_CO_TRY(index.id, co_await plan());

@@ -44,8 +44,7 @@ Task<Result<std::vector<TieredExtent>>> History::extents(std::vector<TieredExten
         listed.pop_back();
         if (next.end() <= start) continue;
         if (next.is_page()) {
-            const StoredExtent place{0, 0, next.position, next.length, next.crc};
-            const Result<Bytes> bytes = co_await read_extent(storage_, object_name(container_, next.object), place);
+            const Result<Bytes> bytes = co_await read_extent(storage_, container_, next);
             const Result<std::vector<TieredExtent>> page =
                 bytes ? container::decode_page(next, bytes->view()) : Result<std::vector<TieredExtent>>{bytes.error()};
             if (page) {

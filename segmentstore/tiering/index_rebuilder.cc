@@ -191,10 +191,10 @@ void IndexRebuilder::add_events(ObjectId id, const ObjectFooter& footer) {
             std::ranges::lower_bound(footer.segments, extent.segment, {}, &StoredSegment::segment)->name;
         const bool is_source =
             name.find("#transaction.") != std::string::npos || name.find("#transient.") != std::string::npos;
-        add({0, std::string{container_hash_key(name)}},
-            {{id, extent.offset, extent.position, extent.length, extent.crc}, extent.segment, is_source});
-        object.bytes += extent.length;
+        add({0, std::string{container_hash_key(name)}}, {extent.in(id), extent.segment, is_source});
     }
+    object.bytes = footer.bytes();
+    object.saved_bytes = footer.saved_bytes();
 }
 
 // An index does not say where its pages end. So each stretch of its extents that may be a page becomes a piece.
@@ -207,7 +207,10 @@ void IndexRebuilder::add_index(ObjectId id, const IndexObject& index) {
     object.written = true;
     object.role = ObjectTable::Role::kIndex;
     object.level = level_above(index.members.front());
-    for (const Object& member : index.members) object.bytes += member.bytes;
+    for (const Object& member : index.members) {
+        object.bytes += member.bytes;
+        object.saved_bytes += member.saved_bytes;
+    }
 
     std::vector<Located> entries;
     for (const TieredExtent& extent : *listed) {

@@ -25,7 +25,7 @@ constexpr int kNoSpaceRetryFactorMax = 10;
 // a quarter to the bytes that tiering writes, and a start replays at most four times as much as the snapshot holds.
 constexpr std::uint64_t kWindowBytesPerSnapshotByte = 4;
 // The most runs that fit into one operation.
-constexpr std::size_t kMaxRuns = (container::kMaxOperationBytes - 1024) / 33;
+constexpr std::size_t kMaxRuns = (container::kMaxOperationBytes - 1024) / 37;
 constexpr std::size_t kWindowPartsMax = 64;
 constexpr std::uint64_t kJoinedWindowsMax = 4;
 // A smaller window means that room is scarce, so it keeps its size.
@@ -302,6 +302,7 @@ void Mover::report_stored_bytes() {
     const container::StoredBytes stored = stored_bytes(parts_.table.objects());
     parts_.metrics.storage_live_bytes.set(static_cast<double>(stored.live));
     parts_.metrics.storage_dead_bytes.set(static_cast<double>(stored.dead));
+    parts_.metrics.storage_stored_bytes.set(static_cast<double>(stored.stored));
 }
 
 // A small window may still fit into a full storage. Each part adds a run for each segment.
@@ -378,10 +379,11 @@ Task<Result<void>> Mover::move_window(Windows::End end) {
         move->moved(bytes, *progress_at_);
         parts_.container.on_progress();
     };
-    WindowWriter window{{parts_.container, parts_.table, turns_, [&] { return is_urgent(*move); }, on_moved,
-                         [&](std::size_t bytes) { return pause(*move, bytes); }, parts_.clock, parts_.pace},
-                        end.position,
-                        window_parts_max() > 1 ? windows_.later_parts(end) : std::vector<log::Index>{}};
+    WindowWriter window{
+        {parts_.container, parts_.table, turns_, [&] { return is_urgent(*move); }, [this] { return stores_plain(); },
+         on_moved, [&](std::size_t bytes) { return pause(*move, bytes); }, parts_.clock, parts_.pace},
+        end.position,
+        window_parts_max() > 1 ? windows_.later_parts(end) : std::vector<log::Index>{}};
     const Result<void> committed = co_await write_and_commit(window, tiered);
     if (!committed && tiered.side_object != container::ObjectId{}) {
         // The next window may need no such object, and a part of this one must not stay.
@@ -410,7 +412,9 @@ Task<Result<void>> Mover::write_and_commit(WindowWriter& window, WindowTiered& t
         // On a full storage, the second object could fail again and again, and waste the first each time.
         const bool splits = parts_.clock.now() >= full_until_;
         co_await window.prepare(splits ? options_.large_run_bytes : UINT64_MAX);
-        MR_CO_TRY(auto writer, co_await fill_object(window, false, tiered.object));
+        // A window with parts has left the cache, so tiering is far behind.
+        tiered.tried_compression = options_.compresses() && !stores_plain() && !window.has_parts();
+        MR_CO_TRY(auto writer, co_await fill_object(window, false, tiered));
         const auto store = [&](std::size_t side) {
             return side == 0 ? finish_object(std::move(writer), false, tiered) : write_side(window, tiered);
         };
@@ -422,6 +426,7 @@ Task<Result<void>> Mover::write_and_commit(WindowWriter& window, WindowTiered& t
             MR_CO_TRY_VOID(co_await store(0));
             if (window.has_side()) MR_CO_TRY_VOID(co_await store(1));
         }
+        if (!tiered.tried_compression) steps_.postpone_compression(options_.max_age / 4);
         const auto place = [](const WindowTiered::Run& run) { return std::pair{run.segment, run.offset}; };
         if (!std::ranges::is_sorted(tiered.runs, {}, place)) std::ranges::sort(tiered.runs, {}, place);
         MR_CO_TRY_VOID(
@@ -435,7 +440,8 @@ Task<Result<void>> Mover::write_and_commit(WindowWriter& window, WindowTiered& t
     }
     const auto bytes = std::accumulate(tiered.runs.begin(), tiered.runs.end(), std::uint64_t{0},
                                        [](std::uint64_t sum, const auto& run) { return sum + run.length; });
-    WindowTiered operation{tiered.object, tiered.cursor, std::move(tiered.runs), tiered.side_object};
+    WindowTiered operation{tiered.object, tiered.cursor, std::move(tiered.runs), tiered.side_object,
+                           tiered.tried_compression};
     MR_CO_TRY_VOID(co_await parts_.container.commit(container::OperationType::kWindowTiered, std::move(operation)));
     parts_.metrics.tiered_bytes.add(bytes);
     co_return ok();
@@ -444,12 +450,13 @@ Task<Result<void>> Mover::write_and_commit(WindowWriter& window, WindowTiered& t
 Task<Result<void>> Mover::write_side(WindowWriter& window, WindowTiered& tiered) {
     MR_PROBE("container.window_split");
     MR_CO_TRY(tiered.side_object, co_await steps_.side.make(parts_.log.epoch()));
-    MR_CO_TRY(auto writer, co_await fill_object(window, true, tiered.side_object));
+    MR_CO_TRY(auto writer, co_await fill_object(window, true, tiered));
     co_return co_await finish_object(std::move(writer), true, tiered);
 }
 
 Task<Result<std::unique_ptr<DataObjectWriter>>> Mover::fill_object(WindowWriter& window, bool side,
-                                                                   container::ObjectId object) {
+                                                                   const WindowTiered& tiered) {
+    const container::ObjectId object = side ? tiered.side_object : tiered.object;
     Steps::Plan& plan = side ? steps_.side : steps_.data;
     // An urgent window frees more space in the log than it takes in the storage.
     const storage::Claim claim = urgent_window_ ? storage::Claim::kMakesRoom : storage::Claim::kOrdinary;
@@ -458,6 +465,7 @@ Task<Result<std::unique_ptr<DataObjectWriter>>> Mover::fill_object(WindowWriter&
         if (created.error().is(ErrorCode::kAlreadyExists)) plan.use_up();
         co_return std::move(created).error();
     }
+    if (tiered.tried_compression) (*created)->compress_on(parts_.pace.compression());
     MR_CO_TRY_VOID(co_await window.write(**created, side));
     co_return std::move(created);
 }
@@ -471,11 +479,12 @@ Task<Result<void>> Mover::finish_object(std::unique_ptr<DataObjectWriter> writer
     Result<ObjectFooter> finished = co_await writer->finish();
     plan.note_finish(object, finished, writer->was_repeated());
     MR_CO_TRY(const ObjectFooter footer, std::move(finished));
+    tiered.tried_compression = tiered.tried_compression && writer->is_compressing();
     std::vector<WindowTiered::Run>& runs = tiered.runs;
     runs.reserve(runs.size() + footer.extents.size());
     for (const StoredExtent& extent : footer.extents) {
-        runs.push_back(
-            {container::SegmentKey{extent.segment}, extent.offset, extent.position, extent.length, extent.crc, side});
+        runs.push_back({container::SegmentKey{extent.segment}, extent.offset, extent.position, extent.length,
+                        extent.crc, side, extent.packed});
     }
     co_return ok();
 }

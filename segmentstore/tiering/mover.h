@@ -122,7 +122,7 @@ private:
     Task<Result<void>> move_window(Windows::End end);
     Task<Result<void>> write_and_commit(WindowWriter& window, container::WindowTiered& tiered);
     Task<Result<std::unique_ptr<DataObjectWriter>>> fill_object(WindowWriter& window, bool side,
-                                                                container::ObjectId object);
+                                                                const container::WindowTiered& tiered);
     // Both add the object's runs to `tiered`.
     Task<Result<void>> finish_object(std::unique_ptr<DataObjectWriter> writer, bool side,
                                      container::WindowTiered& tiered);
@@ -133,6 +133,8 @@ private:
     Task<Result<void>> remove_dead();
     void report_stored_bytes();
     bool is_urgent(const Pace::Move& move) const { return urgent_window_ || tier_now_ || move.is_urgent(); }
+    // A backlog cannot spare the time for compression, unless it waits for space in the storage.
+    bool stores_plain() const { return parts_.pace.is_urgent() && !needs_space(); }
     Task<void> pause(const Pace::Move& move, std::size_t bytes);
 
     const Parts parts_;
@@ -145,8 +147,9 @@ private:
     StorageCheck check_{{steps_, parts_.clock, parts_.storage, parts_.table.objects(), parts_.table.shelves(),
                          snapshots_, compactor_, parts_.table.damage(), [this] { prove_deaths_soon(); }},
                         options_};
-    Scrubber scrubber_{
-        {steps_, parts_.clock, parts_.storage, parts_.table, parts_.metrics, check_, compactor_, parts_.log}, options_};
+    Scrubber scrubber_{{steps_, parts_.clock, parts_.storage, parts_.table, parts_.metrics, check_, compactor_,
+                        parts_.log, parts_.pace.expansion()},
+                       options_};
 
     UntieredAge age_{steps_.id(), parts_.clock};
 

@@ -11,6 +11,8 @@ namespace millrace::tiering {
 Ticket Mover::flush(bool erases) {
     flush_through_ = parts_.table.committed();
     if (erases) erase_through_ = flush_through_;
+    // A backup begins with a flush, and would have to copy each rewritten object a second time.
+    if (!erases) steps_.postpone_compression(options_.grace);
     retry_soon_ = true;
     wake_.notify_all();
     return {flush_through_, erases};

@@ -27,8 +27,9 @@ void pad_with_checksum(ByteBuffer& out, std::size_t bytes) {
 }
 
 // Validates a block that starts with a magic number and a version, and has its checksum after `fields` bytes.
-Result<void> check_block(ByteView bytes, std::size_t size, std::size_t fields, std::string_view magic,
-                         std::string_view what) {
+// Returns the version.
+Result<std::uint32_t> check_block(ByteView bytes, std::size_t size, std::size_t fields, std::string_view magic,
+                                  std::string_view what, std::uint32_t newest) {
     if (bytes.size() != size || as_text(bytes.first(magic.size())) != magic) {
         return object_corrupt("there is no " + std::string{what} + " of an object here");
     }
@@ -39,17 +40,29 @@ Result<void> check_block(ByteView bytes, std::size_t size, std::size_t fields, s
         return object_corrupt("the " + std::string{what} + " of the object fails its checksum");
     }
     // Check the version after the checksum, so that a flipped bit is not mistaken for a newer version.
-    if (version != kObjectVersion) {
-        return Error{ErrorCode::kUnsupported, "the object has version " + std::to_string(version) + kProgramReads +
-                                                  std::to_string(kObjectVersion)};
+    if (version < kObjectVersion || version > newest) {
+        return Error{ErrorCode::kUnsupported,
+                     "the object has version " + std::to_string(version) + kProgramReads + std::to_string(newest)};
     }
-    return ok();
+    return version;
 }
 
 constexpr std::size_t kHeaderFields = 8 + 4 + 4 + 4 + 8 + 8;
 constexpr std::size_t kTrailerFields = 8 + 4 + 8 + 4 + 4 + 4 + 4;
 
 }  // namespace
+
+std::uint64_t ObjectFooter::bytes() const {
+    std::uint64_t sum = 0;
+    for (const StoredExtent& extent : extents) sum += extent.length;
+    return sum;
+}
+
+std::uint64_t ObjectFooter::saved_bytes() const {
+    std::uint64_t sum = 0;
+    for (const StoredExtent& extent : extents) sum += extent.length - extent.stored_length();
+    return sum;
+}
 
 ByteBuffer encode_object_header(const ObjectHeader& header) {
     ByteBuffer out;
@@ -65,7 +78,7 @@ ByteBuffer encode_object_header(const ObjectHeader& header) {
 }
 
 Result<ObjectHeader> decode_object_header(ByteView bytes) {
-    MR_TRY_VOID(check_block(bytes, kObjectHeaderBytes, kHeaderFields, kHeaderMagic, "header"));
+    MR_TRY_VOID(check_block(bytes, kObjectHeaderBytes, kHeaderFields, kHeaderMagic, "header", kObjectVersion));
     LittleEndianReader reader{bytes.subspan(kHeaderMagic.size() + 4)};
     ObjectHeader header;
     const std::uint32_t kind = reader.u32();
@@ -80,7 +93,8 @@ Result<ObjectHeader> decode_object_header(ByteView bytes) {
 }
 
 ByteBuffer encode_object_end(const ObjectFooter& footer, std::uint64_t footer_begin) {
-    std::size_t bytes = footer.extents.size() * kExtentBytes + kObjectTrailerBytes;
+    const bool is_compressed = footer.saved_bytes() > 0;
+    std::size_t bytes = footer.extents.size() * (kExtentBytes + (is_compressed ? 4 : 0)) + kObjectTrailerBytes;
     for (const StoredSegment& segment : footer.segments) bytes += kSegmentHeadBytes + segment.name.size();
     ByteBuffer out;
     out.reserve(bytes);
@@ -97,12 +111,13 @@ ByteBuffer encode_object_end(const ObjectFooter& footer, std::uint64_t footer_be
         writer.u64(extent.position);
         writer.u32(extent.length);
         writer.u32(extent.crc);
+        if (is_compressed) writer.u32(extent.packed);
     }
     MR_CHECK(out.size() <= kMaxFooterBytes);
     ByteBuffer trailer;
     LittleEndianWriter end{trailer};
     end.bytes(as_bytes(kTrailerMagic));
-    end.u32(kObjectVersion);
+    end.u32(is_compressed ? kCompressedObjectVersion : kObjectVersion);
     end.u64(footer_begin);
     end.u32(static_cast<std::uint32_t>(out.size()));
     end.u32(crc32c(out.view()));
@@ -114,9 +129,10 @@ ByteBuffer encode_object_end(const ObjectFooter& footer, std::uint64_t footer_be
 }
 
 Result<ObjectTrailer> decode_object_trailer(ByteView bytes) {
-    MR_TRY_VOID(check_block(bytes, kObjectTrailerBytes, kTrailerFields, kTrailerMagic, "trailer"));
-    LittleEndianReader reader{bytes.subspan(kTrailerMagic.size() + 4)};
     ObjectTrailer trailer;
+    MR_TRY(trailer.version,
+           check_block(bytes, kObjectTrailerBytes, kTrailerFields, kTrailerMagic, "trailer", kCompressedObjectVersion));
+    LittleEndianReader reader{bytes.subspan(kTrailerMagic.size() + 4)};
     trailer.footer_begin = reader.u64();
     trailer.footer_bytes = reader.u32();
     trailer.footer_crc = reader.u32();
@@ -154,6 +170,7 @@ Result<ObjectFooter> decode_object_footer(ByteView bytes, const ObjectTrailer& t
         extent.position = reader.u64();
         extent.length = reader.u32();
         extent.crc = reader.u32();
+        if (trailer.version == kCompressedObjectVersion) extent.packed = reader.u32();
         const bool known = std::binary_search(footer.segments.begin(), footer.segments.end(), extent.segment,
                                               [](const auto& a, const auto& b) {
                                                   const auto key = [](const auto& v) {
@@ -165,12 +182,13 @@ Result<ObjectFooter> decode_object_footer(ByteView bytes, const ObjectTrailer& t
                                                   return key(a) < key(b);
                                               });
         if (!known || extent.offset < 0 || extent.length == 0 || extent.length > kMaxExtentBytes ||
-            extent.position != position) {
+            extent.packed >= extent.length || extent.position != position) {
             return object_corrupt("the object lists an extent wrongly");
         }
-        position += extent.length;
+        position += extent.stored_length();
     }
-    if (reader.failed() || reader.remaining() > 0 || position != trailer.footer_begin) {
+    if (reader.failed() || reader.remaining() > 0 || position != trailer.footer_begin ||
+        (footer.saved_bytes() > 0) != (trailer.version == kCompressedObjectVersion)) {
         return object_corrupt("the footer of the object does not match its trailer");
     }
     return footer;

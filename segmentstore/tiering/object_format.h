@@ -11,11 +11,14 @@
 
 #include "common/base/bytes.h"
 #include "common/base/result.h"
+#include "segmentstore/state/tiered_map.h"
 #include "segmentstore/storage/object_name.h"
 
 namespace millrace::tiering {
 
 inline constexpr std::uint32_t kObjectVersion = 1;
+// The trailer has this version if the object has a compressed extent.
+inline constexpr std::uint32_t kCompressedObjectVersion = 2;
 inline constexpr std::size_t kObjectHeaderBytes = 64;
 inline constexpr std::size_t kObjectTrailerBytes = 64;
 // An extent is always read in full, because one checksum covers all of it.
@@ -41,7 +44,13 @@ struct StoredExtent {
     std::int64_t offset = 0;
     std::uint64_t position = 0;
     std::uint32_t length = 0;
-    std::uint32_t crc = 0;  // CRC-32C of the bytes
+    std::uint32_t crc = 0;     // CRC-32C of the bytes
+    std::uint32_t packed = 0;  // their size in the object if they are compressed, and otherwise 0
+
+    std::uint32_t stored_length() const { return packed > 0 ? packed : length; }
+    container::TieredExtent in(container::ObjectId object) const {
+        return {object, offset, position, length, crc, -std::int64_t{packed}};
+    }
     bool operator==(const StoredExtent&) const = default;
 };
 
@@ -54,6 +63,10 @@ struct StoredSegment {
 struct ObjectFooter {
     std::vector<StoredSegment> segments;  // sorted by key
     std::vector<StoredExtent> extents;    // sorted by position; they follow the header without gaps
+
+    // The bytes of segments that the extents hold, and how many of them compression has saved.
+    std::uint64_t bytes() const;
+    std::uint64_t saved_bytes() const;
     bool operator==(const ObjectFooter&) const = default;
 };
 
@@ -63,6 +76,7 @@ struct ObjectTrailer {
     std::uint32_t footer_crc = 0;
     std::uint32_t segments = 0;
     std::uint32_t extents = 0;
+    std::uint32_t version = kObjectVersion;
     bool operator==(const ObjectTrailer&) const = default;
 };
 

@@ -4,9 +4,13 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <array>
+#include <set>
 
+#include "common/base/binary.h"
 #include "common/base/crc32c.h"
 #include "segmentstore/storage/file/file_storage.h"
+#include "segmentstore/tiering/extent_codec.h"
 #include "segmentstore/tiering/object_writer.h"
 #include "tests/sim/world.h"
 
@@ -14,6 +18,7 @@ namespace millrace::tiering {
 namespace {
 
 constexpr storage::ObjectName kObject{ContainerId{3}, OwnerEpoch{18}, 26};
+constexpr container::ObjectId kObjectId{kObject.epoch, kObject.sequence};
 
 TEST(ObjectFormat, HasTheDocumentedBytes) {
     const ByteBuffer header = encode_object_header({ObjectKind::kSnapshot, kObject});
@@ -130,7 +135,7 @@ TEST_F(DataObject, GivesBackWhatWasPutIn) {
         EXPECT_EQ(*read, *footer);
         ByteBuffer joined;
         for (const StoredExtent& extent : footer->extents) {
-            const auto bytes = co_await read_extent(*storage, kObject, extent);
+            const auto bytes = co_await read_extent(*storage, kObject.container, extent.in(kObjectId));
             EXPECT_TRUE(bytes.ok());
             if (extent.segment == 7) {
                 EXPECT_EQ(extent.offset, 1000 + static_cast<std::int64_t>(joined.size()));
@@ -157,10 +162,88 @@ TEST_F(DataObject, CombinesKnownChecksumsAndNeverSplitsTheirBytes) {
         (*writer)->collect(9, "s/t/1", 0, data.slice(0, 100), crc32c(data.slice(1, 100)));
         const auto footer = co_await (*writer)->finish();
         EXPECT_EQ(footer->extents.size(), 3u);
-        EXPECT_TRUE(*co_await read_extent(*storage, kObject, footer->extents[0]) == data.slice(0, 3 * kPiece));
-        EXPECT_TRUE(*co_await read_extent(*storage, kObject, footer->extents[1]) == data.slice(3 * kPiece));
-        EXPECT_TRUE((co_await read_extent(*storage, kObject, footer->extents[2])).error().is(ErrorCode::kCorrupt));
+        EXPECT_TRUE(*co_await read_extent(*storage, kObject.container, footer->extents[0].in(kObjectId)) ==
+                    data.slice(0, 3 * kPiece));
+        EXPECT_TRUE(*co_await read_extent(*storage, kObject.container, footer->extents[1].in(kObjectId)) ==
+                    data.slice(3 * kPiece));
+        EXPECT_TRUE((co_await read_extent(*storage, kObject.container, footer->extents[2].in(kObjectId)))
+                        .error()
+                        .is(ErrorCode::kCorrupt));
     });
+}
+
+// Events of many sizes, of which some do not shrink. Their borders go to `borders`.
+ByteBuffer mixed_events(Random& random, std::size_t size, std::set<std::int64_t>& borders) {
+    ByteBuffer bytes;
+    for (borders.insert(0); bytes.size() < size; borders.insert(std::ssize(bytes))) {
+        ByteBuffer payload(random.between(0, random.one_in(20'000) ? 1'500'000 : 12), std::byte{'e'});
+        if (payload.size() % 2 == 1 && payload.size() > 12) random.fill(payload.mutable_view());
+        BigEndianWriter{bytes}.u64(payload.size());
+        bytes.append(payload.view());
+    }
+    return bytes;
+}
+
+TEST_F(DataObject, CompressedExtentsHoldTheSameBytesAndStateTheNextBorder) {
+    Offload offload;
+    offload.use(node.runtime().blocking);
+    for (std::uint64_t seed = 1; seed <= 4; ++seed) {
+        SeededRandom random{seed};
+        const storage::ObjectName name{kObject.container, kObject.epoch, seed};
+        std::array<std::set<std::int64_t>, 2> borders;
+        const std::array data{Bytes{mixed_events(random, 4'000'000, borders[0])},
+                              Bytes{mixed_events(random, 1'200'000, borders[1])}};
+        world.run([&]() -> Task<void> {
+            const auto writer = (co_await DataObjectWriter::create(*storage, name)).value();
+            writer->compress_on(offload);
+            for (std::size_t key = 0; key < data.size(); ++key) {
+                for (std::size_t at = 0, size = 0; at < data[key].size(); at += size) {
+                    size =
+                        std::min<std::size_t>(data[key].size() - at, random.between(1, random.one_in(2) ? 5 : 400'000));
+                    writer->collect(key + 1, "s/t/0", static_cast<std::int64_t>(at), data[key].slice(at, size));
+                    if (random.one_in(3)) (co_await writer->hand_over()).value();
+                }
+                if (seed == 4) writer->stop_compressing();
+            }
+            const ObjectFooter footer = (co_await writer->finish()).value();
+            EXPECT_EQ((co_await read_footer(*storage, name)).value(), footer);
+            EXPECT_EQ(footer.bytes(), data[0].size() + data[1].size());
+            EXPECT_GT(footer.saved_bytes(), 500'000u);
+            for (const StoredExtent& one : footer.extents) {
+                const container::TieredExtent extent = one.in({name.epoch, name.sequence});
+                const Bytes bytes = (co_await read_extent(*storage, name.container, extent, &offload)).value();
+                EXPECT_TRUE(bytes == data[one.segment - 1].slice(static_cast<std::size_t>(one.offset), one.length));
+                if (!extent.is_compressed()) continue;
+                EXPECT_FALSE(seed == 4 && one.segment == 2);
+                const Bytes head = (co_await storage->read(name, one.position, kCompressedHeadBytes)).value();
+                EXPECT_EQ(overhang_in(head.view()), *borders[one.segment - 1].lower_bound(extent.end()) - extent.end());
+            }
+        });
+    }
+}
+
+TEST(CompressedExtent, HasTheDocumentedBytesAndNoticesAllDamage) {
+    const Bytes plain = Bytes::copy_of(std::string(200, 'a'));
+    const Bytes stored = compress_extent({&plain, 1}, 5);
+    EXPECT_EQ(to_hex(stored.view().subspan(4, 8)), "0500000028b52ffd");
+    const StoredExtent listed{7, 100, 64, 200, crc32c(plain.view()), static_cast<std::uint32_t>(stored.size())};
+    const container::TieredExtent extent = listed.in(kObjectId);
+    EXPECT_TRUE(expand_extent(extent, stored) == plain);
+    for (std::size_t at = 0; at < stored.size(); ++at) {
+        ByteBuffer damaged;
+        damaged.append(stored.view());
+        damaged[at] ^= std::byte{1};
+        EXPECT_TRUE(expand_extent(extent, Bytes{std::move(damaged)}).empty()) << at;
+    }
+    for (const std::uint32_t length : {199u, 201u, UINT32_MAX}) {
+        container::TieredExtent wrong = extent;
+        wrong.length = length;
+        EXPECT_TRUE(expand_extent(wrong, stored).empty());
+    }
+    const ByteBuffer end = encode_object_end({{{7, "s"}}, {{7, 100, 64, 200, 0xAABBCCDD, 30}}}, 94);
+    EXPECT_EQ(to_hex(end.view().subspan(11, 48)),
+              "070000000000000064000000000000004000000000000000c8000000ddccbbaa1e000000"
+              "6d722d6f626a6e6402000000");
 }
 
 TEST_F(DataObject, DamageIsNoticedAndNamed) {
@@ -176,7 +259,7 @@ TEST_F(DataObject, DamageIsNoticedAndNamed) {
     const auto check = [&](std::string_view word) {
         world.run([&]() -> Task<void> {
             const auto listed = co_await read_footer(*storage, kObject);
-            const auto bytes = co_await read_extent(*storage, kObject, footer.extents.front());
+            const auto bytes = co_await read_extent(*storage, kObject.container, footer.extents.front().in(kObjectId));
             EXPECT_TRUE(!listed || !bytes);
             const Error& error = !listed ? listed.error() : bytes.error();
             EXPECT_TRUE(error.is(ErrorCode::kCorrupt)) << error.to_string();

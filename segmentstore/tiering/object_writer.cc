@@ -4,8 +4,11 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/binary.h"
 #include "common/base/crc32c.h"
 #include "common/base/crc32c_pieces.h"
+#include "segmentstore/state/frames.h"
+#include "segmentstore/tiering/extent_codec.h"
 
 namespace millrace::tiering {
 
@@ -55,15 +58,79 @@ void DataObjectWriter::collect(std::uint64_t segment, std::string_view name, std
         extent.crc = crc ? crc32c_combine(extent.crc, *crc, take) : crc32c(rest.first(take), extent.crc);
         extent.length += take;
         offset += take;
+        pending_bytes_ += take;
         collected_bytes_ += take;
+        collected_.push_back(data.slice(data.size() - rest.size(), take));
         rest = rest.subspan(take);
     }
-    collected_.push_back(std::move(data));
 }
 
 Task<Result<void>> DataObjectWriter::flush() {
     collected_bytes_ = 0;
+    if (is_compressing()) return write_compressed(std::max<std::size_t>(footer_.extents.size(), 1) - 1);
+    pending_bytes_ = 0;
     return writer_->append(std::exchange(collected_, {}));
+}
+
+Task<Result<void>> DataObjectWriter::write_compressed(std::size_t end) {
+    if (end <= first_pending_) co_return ok();
+    auto [stored, pieces] =
+        co_await offload_->run(pending_bytes_, [this, end, at = writer_->size()] { return compress(end, at); });
+    collected_.erase(collected_.begin(), collected_.begin() + static_cast<std::ptrdiff_t>(pieces));
+    for (; first_pending_ < end; ++first_pending_) pending_bytes_ -= footer_.extents[first_pending_].length;
+    co_return co_await writer_->append(std::move(stored));
+}
+
+std::pair<std::vector<Bytes>, std::size_t> DataObjectWriter::compress(std::size_t end, std::uint64_t position) {
+    std::vector<Bytes> stored;
+    std::span<const Bytes> rest = collected_;
+    for (std::size_t i = first_pending_; i < end; ++i) {
+        StoredExtent& extent = footer_.extents[i];
+        std::size_t count = 0;
+        for (std::size_t bytes = 0; bytes < extent.length;) bytes += rest[count++].size();
+        const std::span<const Bytes> own = rest.first(count);
+        Bytes packed = compress_extent(own, overhang_of(i, rest));
+        extent.packed = static_cast<std::uint32_t>(packed.size());
+        extent.position = std::exchange(position, position + extent.stored_length());
+        if (packed.empty())
+            stored.insert(stored.end(), own.begin(), own.end());
+        else
+            stored.push_back(std::move(packed));
+        rest = rest.subspan(count);
+    }
+    if (end < footer_.extents.size()) footer_.extents[end].position = position;
+    return {std::move(stored), collected_.size() - rest.size()};
+}
+
+// `bytes` lie at `offset`. The walk stops at the first event that begins at `limit` or later.
+void DataObjectWriter::EventWalk::follow(std::int64_t offset, ByteView bytes, std::int64_t limit) {
+    constexpr std::size_t kPrefix = container::kFramePrefixBytes;
+    while (next < limit && next + std::ssize(prefix) < offset + std::ssize(bytes)) {
+        const ByteView more = bytes.subspan(static_cast<std::size_t>(next + std::ssize(prefix) - offset));
+        prefix.append(more.first(std::min(more.size(), kPrefix - prefix.size())));
+        if (prefix.size() < kPrefix) return;
+        next += std::int64_t{kPrefix} + BigEndianReader{prefix.view().subspan(4)}.u32();
+        prefix.clear();
+    }
+}
+
+// A segment's bytes in an object begin with an event. `pieces` are those of the extent, and of all later ones.
+std::optional<std::uint32_t> DataObjectWriter::overhang_of(std::size_t number, std::span<const Bytes> pieces) {
+    const StoredExtent& extent = footer_.extents[number];
+    if (walk_.segment != extent.segment || walk_.end != extent.offset) walk_ = {extent.segment, 0, extent.offset};
+    walk_.end = extent.offset + extent.length;
+    // The prefix of the last event may end in the next extent.
+    std::int64_t readable = walk_.end;
+    if (number + 1 < footer_.extents.size()) {
+        const StoredExtent& later = footer_.extents[number + 1];
+        if (later.segment == extent.segment && later.offset == walk_.end) readable += later.length;
+    }
+    for (std::int64_t at = extent.offset; at < readable && walk_.next < walk_.end; pieces = pieces.subspan(1)) {
+        walk_.follow(at, pieces.front().view(), walk_.end);
+        at += std::ssize(pieces.front().view());
+    }
+    const std::int64_t overhang = walk_.next - walk_.end;
+    return overhang >= 0 && overhang <= INT32_MAX ? std::optional{static_cast<std::uint32_t>(overhang)} : std::nullopt;
 }
 
 Task<Result<void>> DataObjectWriter::hand_over() {
@@ -72,7 +139,7 @@ Task<Result<void>> DataObjectWriter::hand_over() {
 }
 
 Task<Result<ObjectFooter>> DataObjectWriter::finish() {
-    MR_CO_TRY_VOID(co_await flush());
+    MR_CO_TRY_VOID(co_await (is_compressing() ? write_compressed(footer_.extents.size()) : flush()));
     if (std::vector<StoredSegment>& named = footer_.segments;
         !std::ranges::is_sorted(named, {}, &StoredSegment::segment)) {
         std::ranges::sort(named, {}, &StoredSegment::segment);
@@ -84,11 +151,20 @@ Task<Result<ObjectFooter>> DataObjectWriter::finish() {
     co_return std::move(footer_);
 }
 
-Task<Result<Bytes>> read_extent(storage::ObjectStorage& storage, storage::ObjectName object, StoredExtent extent) {
-    MR_CO_TRY(const Bytes bytes, co_await storage.read(object, extent.position, extent.length));
-    if (bytes.size() != extent.length) co_return object_damaged(object, extent.position, "it ends inside an extent");
-    if (crc32c(bytes.view()) != extent.crc)
-        co_return object_damaged(object, extent.position, "an extent fails its checksum");
+Task<Bytes> expand_on(Offload* offload, container::TieredExtent extent, Bytes stored) {
+    const auto expand = [&] { return expand_extent(extent, stored); };
+    if (offload == nullptr || !extent.is_compressed()) co_return expand();
+    co_return co_await offload->run(extent.length, expand);
+}
+
+Task<Result<Bytes>> read_extent(storage::ObjectStorage& storage, ContainerId container, container::TieredExtent extent,
+                                Offload* offload) {
+    const storage::ObjectName object{container, extent.object.epoch, extent.object.sequence};
+    MR_CO_TRY(Bytes stored, co_await storage.read(object, extent.position, extent.stored_length()));
+    if (stored.size() != extent.stored_length())
+        co_return object_damaged(object, extent.position, "it ends inside an extent");
+    Bytes bytes = co_await expand_on(offload, extent, std::move(stored));
+    if (bytes.empty()) co_return object_damaged(object, extent.position, "an extent fails its checksum");
     co_return bytes;
 }
 

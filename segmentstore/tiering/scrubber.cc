@@ -135,7 +135,7 @@ Task<Result<void>> Scrubber::check_sizes() {
         const Result<std::uint64_t> size = co_await parts_.storage->size(parts_.steps.name_of(object.id));
         if (!size && storage::is_refusal(size.error())) co_return note_read(object.id, size.error());
         if (!size && !is_loss(size.error())) co_return size.error();
-        if (size && *size <= kObjectHeaderBytes + object.bytes) parts_.table.damage().suspect(object.id);
+        if (size && *size <= kObjectHeaderBytes + object.stored_bytes()) parts_.table.damage().suspect(object.id);
         co_return ok();
     };
     const Executor executor = co_await this_executor();
@@ -157,14 +157,13 @@ Task<Result<void>> Scrubber::read_object(container::ObjectTable::Object object, 
     MR_CO_TRY(const ObjectFooter footer, co_await read_footer(*parts_.storage, name));
     std::vector<container::TieredExtent> extents;
     extents.reserve(footer.extents.size());
-    for (const StoredExtent& one : footer.extents)
-        extents.push_back({object.id, one.offset, one.position, one.length, one.crc});
-    SourceReader reader{*parts_.storage, parts_.steps.id(), std::move(extents)};
+    for (const StoredExtent& one : footer.extents) extents.push_back(one.in(object.id));
+    SourceReader reader{*parts_.storage, parts_.steps.id(), std::move(extents), parts_.expansion};
     std::uint64_t unpaid = 0;
     for (std::size_t i = 0; i < footer.extents.size(); ++i) {
         MR_CO_TRY(const Bytes bytes, co_await reader.read(i));
         parts_.metrics.scrubbed_bytes.add(bytes.size());
-        unpaid += bytes.size();
+        unpaid += footer.extents[i].stored_length();
         if (unpaid >= kObjectCostBytes) MR_CO_TRY_VOID(co_await pay(std::exchange(unpaid, 0), is_paced));
     }
     co_return ok();

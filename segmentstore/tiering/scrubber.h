@@ -35,6 +35,7 @@ public:
         StorageCheck& check;
         Compactor& compactor;
         log::DurableLog& log;
+        Offload& expansion;
     };
     Scrubber(const Parts& parts, const TieringOptions& options) : parts_{parts}, options_{options} {}
 

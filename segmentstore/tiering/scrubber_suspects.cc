@@ -119,8 +119,7 @@ Task<Result<Scrubber::References>> Scrubber::references_to(const std::set<Object
             continue;
         }
         MR_CO_TRY_VOID(check_running());
-        const StoredExtent stored{0, extent.offset, extent.position, extent.length, extent.crc};
-        const Result<Bytes> page = co_await read_extent(*parts_.storage, parts_.steps.name_of(extent.object), stored);
+        const Result<Bytes> page = co_await read_extent(*parts_.storage, parts_.steps.id(), extent);
         if (!page && storage::is_refusal(page.error())) (void)note_read(extent.object, page.error());
         if (!page) co_return page.error();
         MR_CO_TRY(const std::vector<TieredExtent> listed, container::decode_page(extent, page->view()));
@@ -134,7 +133,7 @@ Task<Result<std::vector<Scrubber::Reference>>> Scrubber::unreadable_among(std::v
     std::vector<TieredExtent> extents;
     extents.reserve(references.size());
     for (const Reference& one : references) extents.push_back(one.extent);
-    SourceReader reader{*parts_.storage, parts_.steps.id(), std::move(extents)};
+    SourceReader reader{*parts_.storage, parts_.steps.id(), std::move(extents), parts_.expansion};
     std::vector<Reference> unreadable;
     for (std::size_t i = 0; i < references.size(); ++i) {
         MR_CO_TRY_VOID(check_running());
@@ -177,7 +176,7 @@ Task<void> Scrubber::fetch_from_log(const References& damaged) {
     container::OperationAssembler assembler{entries.first() > log::Index{1}};
     const log::Index end = parts_.table.cursor().index;
     for (log::Index index = entries.first(); index < end && !wanted.empty() && check_running(); index = next(index)) {
-        const Result<Bytes> body = co_await entries.read(index, 0, container::kMaxEntryBytes);
+        const Result<Bytes> body = co_await container::read_whole_entry(entries, index);
         std::vector<container::ReplayedOperation> operations;
         // A snapshot may truncate the log at any time.
         if (!check_running() || !body || !assembler.feed(index, body->view(), operations)) co_return;

@@ -86,7 +86,7 @@ SnapshotEncoder::SnapshotEncoder(container::SegmentTable& table, container::LogP
             .version = version} {
     // The head precedes the rows, so a topic's segment gives the body a part too.
     const std::vector<container::SnapshotPart> parts = body_parts(table);
-    if (!parts.empty()) head_.version = container::kPartedSnapshotVersion;
+    if (!parts.empty()) head_.version = std::max(version, container::kPartedSnapshotVersion);
     for (const auto& [id, object] : table_.objects().objects()) encode_snapshot_object(object, objects_);
     if (head_.version >= container::kPartedSnapshotVersion) encode_snapshot_parts(parts, objects_);
     table_.set_watcher(this);

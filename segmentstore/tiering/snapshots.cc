@@ -148,6 +148,10 @@ Task<Result<void>> Snapshots::store_copy(const Anchor& anchor, ObjectId copy, st
 }
 
 std::uint32_t Snapshots::version() const {
+    const auto is_compressed = [](const auto& listed) {
+        return listed.second.tried_compression || listed.second.saved_bytes > 0;
+    };
+    if (std::ranges::any_of(table_.objects().objects(), is_compressed)) return container::kCompressedSnapshotVersion;
     const auto has_runs = [](const auto& listed) { return listed.second.role == ObjectTable::Role::kPast; };
     const bool keeps_peaks = std::ranges::any_of(table_.objects().objects(), has_runs);
     return keeps_peaks ? container::kPartedSnapshotVersion : container::kCompactedSnapshotVersion;

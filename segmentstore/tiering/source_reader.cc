@@ -5,8 +5,8 @@
 #include <map>
 #include <utility>
 
-#include "common/base/crc32c.h"
 #include "segmentstore/tiering/body_object.h"
+#include "segmentstore/tiering/object_writer.h"
 
 namespace millrace::tiering {
 
@@ -18,8 +18,9 @@ constexpr std::size_t kLanesInObjectMax = 64;
 }  // namespace
 
 SourceReader::SourceReader(storage::ObjectStorage& storage, ContainerId container,
-                           std::vector<container::TieredExtent> extents)
+                           std::vector<container::TieredExtent> extents, Offload& expansion)
     : storage_{storage},
+      expansion_{expansion},
       container_{container},
       extents_{std::move(extents)},
       lane_(extents_.size()),
@@ -43,11 +44,11 @@ SourceReader::SourceReader(storage::ObjectStorage& storage, ContainerId containe
 
 std::uint64_t SourceReader::end_of_read(std::size_t at) const {
     const std::uint64_t limit = extents_[at].position + std::min(kBufferBytes / buffers_.size(), kMaxExtentBytes);
-    std::uint64_t end = extents_[at].position + extents_[at].length;
+    std::uint64_t end = extents_[at].stored_end();
     for (at = next_[at]; at < extents_.size(); at = next_[at]) {
         const container::TieredExtent& extent = extents_[at];
-        if (extent.position < end || extent.position + extent.length > limit) break;
-        end = extent.position + extent.length;
+        if (extent.position < end || extent.stored_end() > limit) break;
+        end = extent.stored_end();
     }
     return end;
 }
@@ -61,10 +62,11 @@ Task<Result<Bytes>> SourceReader::read(std::size_t at) {
         MR_CO_TRY(buffer.bytes, co_await storage_.read(name, extent.position, length));
         buffer.position = extent.position;
     }
-    const Bytes bytes =
-        buffer.holds(extent) ? buffer.bytes.slice(extent.position - buffer.position, extent.length) : Bytes{};
+    Bytes stored =
+        buffer.holds(extent) ? buffer.bytes.slice(extent.position - buffer.position, extent.stored_length()) : Bytes{};
     if (next_[at] == extents_.size() || !buffer.holds(extents_[next_[at]])) buffer = {};
-    if (bytes.empty() || crc32c(bytes.view()) != extent.crc) {
+    Bytes bytes = co_await expand_on(&expansion_, extent, std::move(stored));
+    if (bytes.empty()) {
         co_return Error{ErrorCode::kCorrupt,
                         "object " + name.to_string() + " is damaged at position " + std::to_string(extent.position)};
     }

@@ -4,6 +4,7 @@
 // Thread rule: the container's executor. Lifetime: container and log outlive everything here.
 #pragma once
 
+#include <algorithm>
 #include <chrono>
 #include <cstdint>
 #include <functional>
@@ -20,6 +21,7 @@
 #include "segmentstore/state/operation.h"
 #include "segmentstore/state/segment.h"
 #include "segmentstore/storage/object_storage.h"
+#include "segmentstore/tiering/compression.h"
 
 namespace millrace::tiering {
 
@@ -61,6 +63,10 @@ struct TieringOptions {
 
     // Decides which formats the container may write.
     FeatureLevel level = [] { return kNewestLevel; };
+    Compression compression = Compression::kOff;
+    // Whether the container compresses the entries of its log too.
+    bool compresses_log = false;
+    bool compresses() const { return compression != Compression::kOff && allows(level(), feature::kCompressedExtents); }
     // Deleted and truncated bytes leave long-term storage within this time. It also limits max_age and grace.
     std::chrono::nanoseconds erase_within = std::chrono::hours{24};
     // An object that compaction has replaced stays this long, for backups and tools that follow an older snapshot.
@@ -160,6 +166,11 @@ public:
     std::map<container::ObjectId, MonotonicTime> writes_in_doubt;
     // When the grace of each replaced object ends. The wall clock counts only for the objects of earlier owners.
     std::map<container::ObjectId, MonotonicTime> grace_ends;
+    // Plain objects are not compressed before this time.
+    MonotonicTime compress_from;
+    void postpone_compression(std::chrono::nanoseconds time) {
+        compress_from = std::max(compress_from, clock_.now() + time);
+    }
 
 private:
     TieredContainer& container_;

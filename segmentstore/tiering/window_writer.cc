@@ -205,6 +205,7 @@ Task<Result<void>> WindowWriter::write_collected(DataObjectWriter& object) {
     const std::size_t bytes = object.collected_bytes();
     const bool is_urgent = parts_.is_urgent();
     has_written_ = true;
+    if (parts_.stores_plain()) object.stop_compressing();
     MR_CO_TRY_VOID(co_await (is_urgent ? object.flush() : object.hand_over()));
     parts_.on_moved(bytes);
     if (!is_urgent) co_await parts_.pause(bytes);

@@ -25,6 +25,8 @@ public:
         Turns& turns;
         // Whether the window must move as fast as possible.
         std::function<bool()> is_urgent;
+        // Whether the rest of the window must do without compression.
+        std::function<bool()> stores_plain;
         // Called when this many more bytes have gone to the object.
         std::function<void(std::size_t)> on_moved;
         // Leaves the disk to other work, after a write of this many bytes.

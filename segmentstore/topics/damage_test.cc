@@ -43,7 +43,7 @@ public:
         bytes.mutable_view()[position] ^= std::byte{1};
         storage.put(name, Bytes{std::move(bytes)});
     }
-    void flip(const TieredExtent& extent) { flip(object_of(extent), extent.position + extent.length / 2); }
+    void flip(const TieredExtent& extent) { flip(object_of(extent), extent.position + extent.stored_length() / 2); }
 
     // These two take the steps of `storage verify` and `storage accept-loss`.
     LossPlan verify() {
@@ -419,6 +419,7 @@ TEST_F(DamageTest, ALostIndexFrameCostsNoOtherRecord) {
 // Writes six windows of batches, events and transactions, damages one, and compares with the readers' earlier results.
 void check_loss_of_window(std::uint64_t seed, std::size_t damaged) {
     DamageRig rig{seed};
+    if (seed / 12 % 2 == 1) rig.tiering.compression = tiering::Compression::kOn;
     rig.start();
     std::map<std::string, std::size_t> written_in;
     std::map<std::string, std::size_t> ended_in;
@@ -489,7 +490,14 @@ TEST(DamageSweepTest, EveryOtherCommittedRecordComesBackAndNoAbortedOne) {
     }
 }
 
-TEST_F(DamageTest, AnExtentThatEndsInsideAnEventCostsOnlyTheEventsThatItTouches) {
+class DamageInEitherForm : public DamageTest, public ::testing::WithParamInterface<tiering::Compression> {
+protected:
+    DamageInEitherForm() { tiering.compression = GetParam(); }
+};
+INSTANTIATE_TEST_SUITE_P(Forms, DamageInEitherForm,
+                         ::testing::Values(tiering::Compression::kOff, tiering::Compression::kOn));
+
+TEST_P(DamageInEitherForm, AnExtentThatEndsInsideAnEventCostsOnlyTheEventsThatItTouches) {
     start();
     commit(container->create(kPlain, {}));
     // The zeros look like empty events.
@@ -504,6 +512,7 @@ TEST_F(DamageTest, AnExtentThatEndsInsideAnEventCostsOnlyTheEventsThatItTouches)
     for (const char* const name : {kPlain, kName}) {
         const TieredExtent extent = extents(name).at(1);
         const std::int64_t size = find(name)->committed.length / 300;
+        EXPECT_EQ(extent.is_compressed(), GetParam() == tiering::Compression::kOn);
         flip(extent);
         Values& values = kept[name] = all;
         values.erase(values.begin() + extent.offset / size, values.begin() + (extent.end() + size - 1) / size);
@@ -780,7 +789,8 @@ TEST_F(DamageTest, TheScrubMendsFromMemory) {
     for (const TieredExtent& extent : extents()) EXPECT_GT(extent.object.sequence, 6u);
 }
 
-TEST_F(DamageTest, TheScrubMendsFromTheLog) {
+TEST_P(DamageInEitherForm, TheScrubMendsFromTheLog) {
+    tiering.compresses_log = GetParam() == tiering::Compression::kOn;
     // A large snapshot waits for several windows.
     tiering.large_snapshot_bytes = 1;
     tiering.window_bytes = 4096;

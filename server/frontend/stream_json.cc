@@ -58,6 +58,7 @@ nlohmann::ordered_json to_json(const StreamStorage& storage) {
     return {{"live_bytes", storage.live_bytes},
             {"containers", storage.containers},
             {"container_live_bytes", storage.container_live_bytes},
+            {"container_stored_bytes", storage.container_stored_bytes},
             {"container_dead_bytes", storage.container_dead_bytes}};
 }
 

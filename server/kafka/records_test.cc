@@ -283,7 +283,10 @@ TEST_P(KafkaRecords, SaysThatTheOutcomeIsUnknownIfTheLogHangs) {
 
 TEST_P(KafkaRecords, RefusesBatchesWhileTheDiskIsFull) {
     node_.disk().fill_up();
-    const Bytes batch = batch_of({std::string(1'000'000, 'v')});
+    // Compression would make room for anything but random bytes.
+    std::string value(1'000'000, 0);
+    world_.random().fill(std::as_writable_bytes(std::span{value}));
+    const Bytes batch = batch_of({value});
     Code code = Code::kNone;
     for (int i = 0; i < 60 && code != Code::kKafkaStorageError; ++i) {
         code = produce(*client_, "t", batch).error_code;

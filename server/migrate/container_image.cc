@@ -15,8 +15,12 @@ namespace {
 
 ByteBuffer encode_image(const ContainerImage& image, const std::vector<container::ObjectId>& own) {
     std::map<container::ObjectId, container::ObjectTable::Object> objects;
+    bool is_compressed = false;
     for (const container::SnapshotSegment& segment : image.segments) {
-        for (const container::TieredExtent& extent : segment.extents) ++objects[extent.object].live_extents;
+        for (const container::TieredExtent& extent : segment.extents) {
+            ++objects[extent.object].live_extents;
+            is_compressed = is_compressed || extent.is_compressed();
+        }
     }
     for (const container::ObjectId id : image.garbage) {
         if (!objects.contains(id)) objects[id].dead_since = image.lsn;
@@ -31,8 +35,8 @@ ByteBuffer encode_image(const ContainerImage& image, const std::vector<container
     std::vector<container::SnapshotSegment> rows_with_parts;
     std::vector<container::SnapshotPart> parts;
     if (!image.topics.segments.empty()) image.topics.write(rows_with_parts = image.segments, parts);
-    const std::uint32_t version =
-        parts.empty() ? container::kCompactedSnapshotVersion : container::kPartedSnapshotVersion;
+    std::uint32_t version = parts.empty() ? container::kCompactedSnapshotVersion : container::kPartedSnapshotVersion;
+    if (is_compressed) version = container::kCompressedSnapshotVersion;
 
     ByteBuffer body;
     container::encode_snapshot_head(
@@ -40,7 +44,7 @@ ByteBuffer encode_image(const ContainerImage& image, const std::vector<container
     for (const container::SnapshotSegment& segment : parts.empty() ? image.segments : rows_with_parts)
         container::encode_snapshot_segment(segment, body, version);
     for (const auto& [id, object] : objects) container::encode_snapshot_object(object, body);
-    if (!parts.empty()) container::encode_snapshot_parts(parts, body);
+    if (version >= container::kPartedSnapshotVersion) container::encode_snapshot_parts(parts, body);
     return body;
 }
 

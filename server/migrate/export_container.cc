@@ -130,8 +130,7 @@ private:
         if (!writer_) co_return ok();
         MR_CO_TRY(const tiering::ObjectFooter footer, co_await writer_->finish());
         for (const tiering::StoredExtent& extent : footer.extents) {
-            in_object_.at(extent.segment)
-                ->extents.push_back({id_of(next_), extent.offset, extent.position, extent.length, extent.crc});
+            in_object_.at(extent.segment)->extents.push_back(extent.in(id_of(next_)));
             result_.written_bytes += extent.length;
         }
         writer_.reset();

@@ -28,9 +28,7 @@ Task<Result<void>> ImageWriter::shorten_last_extent(container::SnapshotSegment& 
     if (row.extents.empty() || row.extents.back().end() <= row.length) co_return ok();
     const container::TieredExtent last = row.extents.back();
     row.extents.pop_back();
-    const Result<Bytes> bytes =
-        co_await tiering::read_extent(storage_, {next_.container, last.object.epoch, last.object.sequence},
-                                      {0, 0, last.position, last.length, last.crc});
+    const Result<Bytes> bytes = co_await tiering::read_extent(storage_, next_.container, last);
     if (!bytes && bytes.error().is(ErrorCode::kCorrupt)) {
         co_return Error{ErrorCode::kCorrupt, bytes.error().detail() + ". Run the command again with --verify"};
     }
@@ -50,8 +48,7 @@ Task<Result<void>> ImageWriter::flush() {
     MR_CO_TRY_VOID(co_await object->flush());
     MR_CO_TRY(const tiering::ObjectFooter footer, co_await object->finish());
     for (const tiering::StoredExtent& extent : footer.extents) {
-        held_.at(extent.segment)
-            .row->extents.push_back({id_of(next_), extent.offset, extent.position, extent.length, extent.crc});
+        held_.at(extent.segment).row->extents.push_back(extent.in(id_of(next_)));
     }
     held_.clear();
     held_bytes_ = 0;

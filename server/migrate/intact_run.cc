@@ -57,9 +57,7 @@ Task<Result<Walk>> walk_events(storage::ObjectStorage& storage, ContainerId id, 
     for (const TieredExtent& extent : run) {
         if (cursor() >= extent.end()) continue;
         if (cursor() >= limit || is_logged(extent)) break;
-        const Result<Bytes> bytes =
-            co_await tiering::read_extent(storage, {id, extent.object.epoch, extent.object.sequence},
-                                          {0, 0, extent.position, extent.length, extent.crc});
+        const Result<Bytes> bytes = co_await tiering::read_extent(storage, id, extent);
         if (!bytes && bytes.error().is(ErrorCode::kCorrupt)) break;
         if (!bytes) co_return bytes.error();
         while (cursor() < std::min(limit, extent.end())) {

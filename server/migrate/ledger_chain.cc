@@ -120,7 +120,8 @@ private:
 }  // namespace
 
 std::uint64_t fingerprint_of(ByteView entry) {
-    const Result<container::EntryHeader> header = container::decode_entry_header(entry);
+    const Result<Bytes> plain = container::expand_entry(Bytes{nullptr, entry});
+    const Result<container::EntryHeader> header = container::decode_entry_header(plain ? plain->view() : entry);
     return std::hash<std::string_view>{}(as_text(entry)) << 1 | (header && header->first_of_epoch ? 1 : 0);
 }
 

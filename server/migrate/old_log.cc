@@ -56,6 +56,7 @@ public:
     // Returns the operations that end in this entry.
     Result<std::vector<ReplayedOperation>> feed(Bytes entry) {
         std::vector<ReplayedOperation> operations;
+        MR_TRY(entry, container::expand_entry(std::move(entry)));
         MR_TRY(const container::EntryHeader header, container::decode_entry_header(entry.view()));
         if (entries_.empty() && header.continuing_bytes > 0) return operations;
         entries_.erase(entries_.begin(), entries_.lower_bound(needed_));

@@ -23,9 +23,7 @@ Task<Result<Bytes>> read_row(const RowSource& source, const container::SnapshotS
                                                      static_cast<std::int64_t>(extent->position) + skipped,
                                                      std::min(extent->end() - position, kLoggedReadBytes));
     }
-    const Result<Bytes> bytes =
-        co_await tiering::read_extent(source.storage, {source.id, extent->object.epoch, extent->object.sequence},
-                                      {0, 0, extent->position, extent->length, extent->crc});
+    const Result<Bytes> bytes = co_await tiering::read_extent(source.storage, source.id, *extent);
     if (!bytes && tiering::is_loss(bytes.error()) && source.missing.contains(extent->object)) co_return Bytes{};
     if (!bytes && bytes.error().is(ErrorCode::kCorrupt))
         co_return Error{ErrorCode::kCorrupt, bytes.error().detail() + ". Run the command again with --verify"};

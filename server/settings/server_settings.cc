@@ -119,6 +119,9 @@ segmentstore::SegmentStoreOptions ServerSettings::segment_store() const {
     options.storage_directory = storage_root();
     options.tiering_window_bytes = tiering_window->bytes;
     options.tiering_age_max = *tiering_age;
+    if (storage_compression->word != "on")
+        options.compression =
+            storage_compression->word == "all" ? tiering::Compression::kAll : tiering::Compression::kOff;
     options.erase_after = *erase_after;
     options.compaction_rate = compaction_rate->bytes;
     options.compaction_grace = *compaction_grace;

@@ -150,6 +150,14 @@ struct ServerSettings : config::SettingsSet {
     Time tiering_age =
         time_setting("tiering-age-max-seconds", Store::kTieringAgeMax,
                      "Longest time that data waits in the journal before it is moved to long-term storage");
+    config::Setting<config::Choice> storage_compression{
+        *this,
+        "storage-compression",
+        config::Choice{"on"},
+        "Whether events are compressed in long-term storage. With on, older plain objects are rewritten too, unless "
+        "the "
+        "bucket keeps old versions; with all, they are rewritten there as well",
+        {.words = {"on", "off", "all"}}};
     Time erase_after = time_setting("erase-after-seconds", Store::kEraseAfter,
                                     "Longest time that deleted events and old table values stay in any file");
     Time scrub_every = time_setting("scrub-period-seconds", Store::kScrubEvery,

@@ -159,6 +159,8 @@ void container_operation(ByteView input) {
 }
 
 void container_entries(ByteView input) {
+    if (const Result<Bytes> entry = container::expand_entry(own_copy(input)))
+        MR_CHECK(entry->size() <= std::max(input.size(), container::kMaxEntryBytes));
     const AllocationBound bound{64 * 1024 + 256 * input.size()};
     feed_entries(input);
     if (input.size() < 2) return;

@@ -19,6 +19,7 @@
 #include "segmentstore/state/snapshot.h"
 #include "segmentstore/storage/history/history_record.h"
 #include "segmentstore/store/store_format.h"
+#include "segmentstore/tiering/extent_codec.h"
 #include "segmentstore/tiering/object_format.h"
 #include "tests/fuzz/seeds.h"
 
@@ -63,6 +64,8 @@ std::vector<std::pair<std::string, ByteBuffer>> operations() {
     all.emplace_back("planned", operation(ObjectPlanned{object, true}));
     all.emplace_back(
         "tiered", operation(WindowTiered{object, {log::Index{9}, Lsn{8}}, {{SegmentKey{1}, 0, 64, 12, 0xAABBCCDD}}}));
+    const WindowTiered::Run packed{SegmentKey{1}, 0, 64, 200, 0xAABBCCDD, false, 30};
+    all.emplace_back("compressed", operation(WindowTiered{object, {log::Index{9}, Lsn{8}}, {packed}, {}, true}));
     return all;
 }
 
@@ -140,7 +143,15 @@ void add_objects(std::vector<Seed>& seeds) {
             {segment, offset, data.size(), static_cast<std::uint32_t>(bytes.size()), crc32c(bytes)});
         data.append(bytes);
     }
+    ByteBuffer compressed = bytes_of(data.view());
     data.append(encode_object_end(footer, data.size()).view());
+    const Bytes plain = Bytes::copy_of(std::string(200, 'a'));
+    const Bytes packed = compress_extent({&plain, 1});
+    footer.extents.push_back(
+        {5, 1, compressed.size(), 200, crc32c(plain.view()), static_cast<std::uint32_t>(packed.size())});
+    compressed.append(packed.view());
+    compressed.append(encode_object_end(footer, compressed.size()).view());
+    seeds.push_back({"object", "data-compressed", std::move(compressed)});
     seeds.push_back({"object", "data", std::move(data)});
     empty.append(encode_object_end({}, empty.size()).view());
     seeds.push_back({"object", "data-empty", std::move(empty)});

@@ -64,14 +64,20 @@ void make_data_fit(ByteBuffer& bytes) {
     overwrite(bytes, trailer_at + 12, begin);
     overwrite(bytes, trailer_at + 20, static_cast<std::uint32_t>(trailer_at - begin));
     // The extents are the last thing in the footer.
+    const bool has_packed = u32_at(bytes.view(), trailer_at + 8) == tiering::kCompressedObjectVersion;
+    const std::size_t extent_bytes = kStoredExtentBytes + (has_packed ? 4 : 0);
     const std::uint64_t extents =
-        std::min<std::uint64_t>(u32_at(bytes.view(), trailer_at + 32), (trailer_at - begin) / kStoredExtentBytes);
+        std::min<std::uint64_t>(u32_at(bytes.view(), trailer_at + 32), (trailer_at - begin) / extent_bytes);
     for (std::uint64_t i = 1; i <= extents; ++i) {
-        const std::size_t at = trailer_at - i * kStoredExtentBytes;
+        const std::size_t at = trailer_at - i * extent_bytes;
         const std::uint64_t position = LittleEndianReader{bytes.view().subspan(at + 16)}.u64();
-        const std::uint32_t length = u32_at(bytes.view(), at + 24);
+        const std::uint32_t packed = has_packed ? u32_at(bytes.view(), at + 32) : 0;
+        const std::uint32_t length = packed > 0 ? packed : u32_at(bytes.view(), at + 24);
         if (position > begin || length > begin - position) continue;
-        overwrite(bytes, at + 28, crc32c(bytes.view().subspan(position, length)));
+        if (packed > 4)
+            overwrite(bytes, position, crc32c(bytes.view().subspan(position + 4, length - 4)));
+        else
+            overwrite(bytes, at + 28, crc32c(bytes.view().subspan(position, length)));
     }
     overwrite(bytes, trailer_at + 24, crc32c(bytes.view().subspan(begin, trailer_at - begin)));
     overwrite(bytes, trailer_at + kTrailerChecksumAt, crc32c(bytes.view().subspan(trailer_at, kTrailerChecksumAt)));
@@ -103,7 +109,7 @@ void check_whole_object(ByteView bytes) {
     }
     if (checked->kind != tiering::ObjectKind::kData) return;
     std::uint64_t data_end = kObjectHeaderBytes;
-    for (const auto& extent : checked->footer.extents) data_end += extent.length;
+    for (const auto& extent : checked->footer.extents) data_end += extent.stored_length();
     const ByteBuffer end = tiering::encode_object_end(checked->footer, data_end);
     // Readers ignore the zeros after the trailer's checksum.
     const std::size_t checked_bytes = end.size() - (kObjectTrailerBytes - kTrailerChecksumAt - 4);
@@ -114,7 +120,7 @@ void check_whole_object(ByteView bytes) {
 }  // namespace
 
 void object(ByteView input) {
-    const AllocationBound bound{256 * 1024 + 64 * input.size()};
+    const AllocationBound bound{tiering::kMaxExtentBytes + 256 * 1024 + 64 * input.size()};
     check_whole_object(input);
     ByteBuffer fitting = own_buffer(input);
     make_object_fit(fitting);

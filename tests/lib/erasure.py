@@ -2,16 +2,31 @@
 """Deletes data in every way that users can, and searches the servers' files for it."""
 
 import contextlib
+import ctypes
 import os
 import random
-from collections.abc import Callable
+import re
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 Command = Callable[..., bytes]
+ZSTD_MAGIC = bytes.fromhex("28b52ffd")
+
+
+def expanded_frames(contents: bytes) -> Iterator[bytes]:
+    """Yields what each zstd frame in the bytes holds, such as a compressed extent or log entry."""
+    zstd = ctypes.CDLL("libzstd.so.1")
+    zstd.ZSTD_findFrameCompressedSize.restype = zstd.ZSTD_decompress.restype = ctypes.c_ssize_t
+    room = ctypes.create_string_buffer(1 << 20)
+    for found in re.finditer(re.escape(ZSTD_MAGIC), contents):
+        rest = contents[found.start() : found.start() + len(room)]
+        stored = zstd.ZSTD_findFrameCompressedSize(rest, ctypes.c_size_t(len(rest)))
+        size = zstd.ZSTD_decompress(room, ctypes.c_size_t(len(room)), rest, ctypes.c_size_t(max(stored, 0)))
+        yield ctypes.string_at(room, max(size, 0))
 
 
 def files_with(texts: list[bytes], *directories: str) -> set[str]:
-    """Returns the files that hold any of the texts."""
+    """Returns the files that hold any of the texts, plain or compressed."""
     found = set()
     for directory in directories:
         for at, _, names in os.walk(directory):
@@ -20,7 +35,7 @@ def files_with(texts: list[bytes], *directories: str) -> set[str]:
                     continue
                 with contextlib.suppress(FileNotFoundError):
                     contents = Path(at, name).read_bytes()
-                    if any(text in contents for text in texts):
+                    if any(text in one for one in (contents, *expanded_frames(contents)) for text in texts):
                         found.add(os.path.join(at, name))
     return found
 

@@ -70,6 +70,11 @@ def connect(address, tls=None, name=None):
     return tls.wrap_socket(plain, server_hostname=name or host) if tls else plain
 
 
+def store_plain() -> None:
+    """Turns compression off for all servers of a program that fills, measures or edits long-term storage."""
+    os.environ["MILLRACE_STORAGE_COMPRESSION"] = "off"
+
+
 def bytes_below(directory):
     """Returns the size of the directory's files, except reserves and files that are renamed or removed during the
     call."""

@@ -70,7 +70,8 @@ struct StreamStorage {
     // containers. These figures cover the containers that hold the stream's segments.
     std::int64_t containers = 0;
     std::int64_t container_live_bytes = 0;
-    std::int64_t container_dead_bytes = 0;  // deleted or truncated, and not freed yet
+    std::int64_t container_dead_bytes = 0;    // deleted or truncated, and not freed yet
+    std::int64_t container_stored_bytes = 0;  // the space that both take after compression
 };
 
 struct EpochSegment {

@@ -23,6 +23,16 @@ inline void draw_compaction(Random& random, TieringOptions& options) {
     options.large_run_bytes = std::uint64_t{1} << (random.one_in(2) ? random.between(0, 12) : 18);
     options.dead_bytes_allowed = random.one_in(2) ? 0 : 100'000;
     options.past_bytes = random.between(2, 80);
+    options.compression = options.past_bytes % 4 == 0 ? tiering::Compression::kOff : tiering::Compression::kOn;
+    options.compresses_log = options.past_bytes % 3 == 0;
+}
+
+// Some owners do not compress, so their successors find plain and compressed bytes side by side.
+inline TieringOptions options_of_owner(TieringOptions options, OwnerEpoch epoch) {
+    if ((epoch.number() + options.past_bytes) % 3 != 0) return options;
+    options.compression = tiering::Compression::kOff;
+    options.compresses_log = false;
+    return options;
 }
 
 // Makes a container shelve its few sealed segments, on many small shelves.
@@ -98,12 +108,14 @@ inline std::map<SegmentKey, std::pair<std::int64_t, std::int64_t>> live_ranges(c
     return ranges;
 }
 
-// The bytes of events in these objects, by their own trailers.
+// The bytes of events in these objects, by their own footers.
 inline std::uint64_t event_bytes_in(const StoredObjects& stored) {
     std::uint64_t sum = 0;
     for (const auto& [name, bytes] : stored) {
         const auto trailer = tiering::decode_object_trailer(bytes.view().last(tiering::kObjectTrailerBytes));
-        if (trailer) sum += trailer->footer_begin - tiering::kObjectHeaderBytes;
+        if (!trailer) continue;
+        const ByteView footer = bytes.view().subspan(trailer->footer_begin, trailer->footer_bytes);
+        sum += tiering::decode_object_footer(footer, *trailer).value().bytes();
     }
     return sum;
 }

@@ -48,6 +48,10 @@ std::string ContainerClient::next_data(std::size_t size) {
     static const std::string text = [] {
         std::string made(kTextBytes, '\0');
         SeededRandom{1}.fill({reinterpret_cast<std::byte*>(made.data()), made.size()});
+        // Three quarters of the text shrink, in stretches that are shorter than an extent.
+        for (std::size_t at = 0; at < made.size(); ++at) {
+            if (at / 100'000 % 4 != 0) made[at] = static_cast<char>(made[at] & 7);
+        }
         return made;
     }();
     SeededRandom place{++supply_.data_made};

@@ -142,6 +142,7 @@ Task<bool> ContainerWorkload::open(LifePtr life) {
     }
     life->journal = std::move(journal).value();
     life->cache = std::make_unique<DataCache>(cache_bytes_);
+    life->cache->pace().use_threads(runtime.blocking);
     if (bucket_) {
         auto client = bucket_->open(runtime.clock);
         life->bucket = client.get();
@@ -164,7 +165,7 @@ Task<bool> ContainerWorkload::open(LifePtr life) {
         container_options.id = ContainerId{i};
         container_options.log_refusing = [journal = life->journal.get()] { return journal->stats().full; };
         container_options.storage = life->storage.get();
-        container_options.tiering = tiering_;
+        container_options.tiering = options_of_owner(tiering_, life->logs.back()->epoch());
         life->containers.push_back(std::make_unique<Container>(
             runtime.executor, runtime.clock, histories_[i].record(*life->logs.back()), life->credits, *life->cache,
             std::move(container_options), [life = life.get()](Error) { life->failed = true; }));

@@ -50,6 +50,9 @@ public:
     void away(bool is_away) { away_ = is_away; }
     // Objects larger than `bytes` fail for lack of space.
     void room(std::size_t bytes) { room_ = bytes; }
+    // Makes the storage behave like a bucket with versioning, which only the reply to a removal shows.
+    void keep_versions() { keeps_versions_ = true; }
+    bool keeps_removed_objects() const override { return keeps_versions_ && has_removed_; }
     std::size_t tried() const { return tried_; }
     // The total size of all objects that were ever stored.
     std::size_t written() const { return written_; }
@@ -82,6 +85,7 @@ public:
     }
     Task<Result<void>> remove(ObjectName name) override {
         objects_.erase(name);
+        has_removed_ = true;
         co_return ok();
     }
     Task<Result<std::vector<ObjectName>>> list(ContainerId container) override {
@@ -138,6 +142,8 @@ private:
     std::size_t reads_ = 0;
     std::size_t bytes_read_ = 0;
     bool away_ = false;
+    bool keeps_versions_ = false;
+    bool has_removed_ = false;
     std::size_t room_ = std::size_t{1} << 40;
     std::size_t tried_ = 0;
     std::size_t written_ = 0;

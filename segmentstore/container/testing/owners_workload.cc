@@ -165,7 +165,8 @@ Task<void> OwnersWorkload::open(OwnerPtr owner) {
     ContainerOptions options;
     options.id = kContainer;
     options.storage = owner->storage.get();
-    options.tiering = tiering_;
+    options.tiering = options_of_owner(tiering_, owner->log->epoch());
+    owner->cache.pace().use_threads(owner->runtime.blocking);
     owner->container =
         std::make_unique<Container>(owner->runtime.executor, owner->runtime.clock, history_.record(*owner->log),
                                     owner->credits, owner->cache, std::move(options), nullptr);

@@ -120,7 +120,7 @@ protected:
             writer->collect(1, kFirst, offset, Bytes::copy_of(bytes));
             EXPECT_TRUE((co_await writer->flush()).ok());
             const tiering::StoredExtent extent = (co_await writer->finish()).value().extents.at(0);
-            co_return container::TieredExtent{id_of(name), offset, extent.position, extent.length, extent.crc};
+            co_return extent.in(id_of(name));
         });
     }
     static storage::ObjectName name_of(std::uint64_t sequence) { return {kContainer, OwnerEpoch{1}, sequence}; }

@@ -51,7 +51,10 @@ segmentstore::ClusterStoreOptions store_options(const NodeSettings& settings, Cl
     const std::string cluster = to_hex(joined.id());
     // The store owns the storage, and outlives its checks.
     storage::LongTermStorage& storage = *joined.storage;
-    return {.store = settings.segment_store(),
+    segmentstore::SegmentStoreOptions store = settings.segment_store();
+    const std::string& compression = settings.log_compression->word;
+    store.compresses_log = compression == "on" || (compression == "auto" && !settings.zone->empty());
+    return {.store = std::move(store),
             .records = {.cluster = cluster,
                         .owner = "node " + std::to_string(id) + " on " + settings.advertised(),
                         .first_ledger = ledger::LedgerId{static_cast<std::int64_t>(shared.first_ledger())},

@@ -25,7 +25,8 @@ NodeSettings::NodeSettings(NodeRoles roles)
     leave_all_out({&journal_batch, &journal_sync_interval, &storage_dir, &keyvalue_cache, &keyvalue_buffers});
     if (is_store) return;
     leave_all_out({&metadata_copy, &event_loops, &main_loop_load, &main_loop_connections, &erase_after,
-                   &compaction_rate, &compaction_grace, &scrub_every, &scrub_rate, &bookie_gather});
+                   &compaction_rate, &compaction_grace, &scrub_every, &scrub_rate, &bookie_gather, &storage_compression,
+                   &log_compression});
     leave_all_out(
         {&data_dir,      &replace_node,      &trust_disk,  &storage_place, &advertise_inside, &segmentstore_port,
          &send_queue,    &first_frame,       &incomplete,  &stall,         &tiering_window,   &tiering_age,

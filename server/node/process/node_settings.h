@@ -57,6 +57,12 @@ struct NodeSettings : ServerSettings {
               "",
               "The zone or rack of this node; the cluster keeps the copies of an event in different zones",
               {.placeholder = "NAME"}};
+    config::Setting<config::Choice> log_compression{
+        *this,
+        "log-compression",
+        config::Choice{"auto"},
+        "Whether the node compresses what it sends to the bookies, which costs CPU time; auto: if it has a zone",
+        {.words = {"auto", "on", "off"}}};
     config::Setting<config::Choice> log{
         *this,
         "log",

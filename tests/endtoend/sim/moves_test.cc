@@ -4,6 +4,8 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <random>
+
 #include <tuple>
 
 #include "client/segment/segment_link.h"
@@ -47,7 +49,10 @@ protected:
             longest_wait_ = std::max<std::chrono::nanoseconds>(longest_wait_, world_.now() - began);
             --outstanding_;
         };
-        EXPECT_TRUE(writer_->write((segment + 0.5) / kSegments, std::string(bytes, 'e'), acknowledged).ok());
+        // The tests measure stored bytes, so the event must not shrink.
+        std::string event(bytes, 0);
+        std::ranges::generate(event, [this] { return static_cast<char>(noise_()); });
+        EXPECT_TRUE(writer_->write((segment + 0.5) / kSegments, std::move(event), acknowledged).ok());
     }
     Task<void> write_steadily() {
         for (int segment = 0; !stop_writing_; segment = (segment + 1) % kSegments) {
@@ -114,6 +119,7 @@ protected:
     bool stop_writing_ = false;
     int outstanding_ = 0;
     std::int64_t written_bytes_ = 0;
+    std::mt19937 noise_;
     std::chrono::nanoseconds longest_wait_{};
 };
 

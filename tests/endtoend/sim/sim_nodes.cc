@@ -459,6 +459,7 @@ Task<Result<void>> SimNodes::serve(std::uint32_t node, Process& process) {
         if (world_.seed() % 3 == 0 || std::getenv("MILLRACE_SIM_LOOPS") != nullptr)
             options.store.loops = &process.loops.emplace(world_, process.runtime, 2, world_.fork_seed()).loops();
         options.store.tiering_window_bytes = options_.tiering_window_bytes;
+        options.store.compresses_log = options_.zones > 0;
         options.records = {.cluster = id, .owner = host, .password = "secret"};
         options.logs.cluster = id;
         options.logs.ledger_bytes_max = options_.ledger_bytes_max;

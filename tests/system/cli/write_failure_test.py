@@ -170,6 +170,8 @@ class WriteFailureTest(SystemTest):
             "8MiB",
             "--journal-keep-free-bytes",
             "4MiB",
+            "--storage-compression",
+            "off",
             name="small/data",
         )
         self.stream_on(server)

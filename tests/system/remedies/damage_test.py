@@ -10,7 +10,7 @@ from functools import partial
 from pathlib import Path
 
 from lib import tiers
-from lib.harness import PATIENCE_S, Server, bytes_below, wait_for, with_enough_time
+from lib.harness import PATIENCE_S, Server, bytes_below, store_plain, wait_for, with_enough_time
 from lib.loads import STREAM
 from lib.pages import commands_of, run_commands, words_of
 from lib.remedies import RemedyCase, health
@@ -204,4 +204,5 @@ class BadDisksTest(RemedyCase):
 
 
 if __name__ == "__main__":
+    store_plain()
     unittest.main()

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from lib import tiers
 from lib.erasure import files_with
-from lib.harness import wait_for
+from lib.harness import store_plain, wait_for
 from lib.kafka import KAFKA_PORT, kcat
 from lib.loads import STREAM
 from lib.nodes import ClusterCase
@@ -272,4 +272,5 @@ class RecoveryTest(RemedyCase, ClusterCase):
 
 
 if __name__ == "__main__":
+    store_plain()
     unittest.main()

@@ -9,7 +9,7 @@ import unittest
 from pathlib import Path
 
 from lib import tiers
-from lib.harness import PATIENCE_S, Server, run, spawn, wait_for
+from lib.harness import PATIENCE_S, Server, run, spawn, store_plain, wait_for
 from lib.kafka import NO_DELAY, KafkaCase, kcat
 from lib.nodes import needs_zookeeper
 from lib.pages import words_of
@@ -282,4 +282,5 @@ class ClusterTest(RotCase):
 
 
 if __name__ == "__main__":
+    store_plain()
     unittest.main()

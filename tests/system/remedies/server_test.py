@@ -12,7 +12,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from lib import tiers
-from lib.harness import PATIENCE_S, Server, reserve_port, wait_for
+from lib.harness import PATIENCE_S, Server, reserve_port, store_plain, wait_for
 from lib.kafka import kcat
 from lib.loads import STREAM
 from lib.nodes import ClusterCase
@@ -432,4 +432,5 @@ class ImportTest(ServerCase, ClusterCase):
 
 
 if __name__ == "__main__":
+    store_plain()
     unittest.main()

@@ -10,7 +10,7 @@ import shutil
 import unittest
 import uuid
 
-from lib.harness import SystemTest, bytes_below, run, wait_for
+from lib.harness import SystemTest, bytes_below, run, store_plain, wait_for
 from lib.pages import commands_of, run_commands
 from lib.raw_frames import NONE, Connection, event
 
@@ -113,4 +113,5 @@ class CompactionTest(SystemTest):
 
 
 if __name__ == "__main__":
+    store_plain()
     unittest.main()

@@ -254,7 +254,7 @@ class DamagedDirectoryTest(FaultTest):
         path = os.path.join(store.directory, "storage", first["in"].removeprefix("object "))
 
         def flip():
-            change(path, first["position"] + first["length"] // 2, lambda byte: byte ^ 1)
+            change(path, first["position"] + 12, lambda byte: byte ^ 1)
 
         def lose():
             os.remove(path)
@@ -562,7 +562,7 @@ class FailingDiskTest(FaultTest):
     @tiers.second
     def test_under_long_term_storage(self):
         image, path = self.disk("lts")
-        store = self.store(*MOVED, "--storage-dir", os.path.join(path, "storage"))
+        store = self.store(*MOVED, "--storage-dir", os.path.join(path, "storage"), "--storage-compression", "off")
         store.start()
         self.fill(store, 20)
         wait_for(lambda: bytes_below(path) > 1 * MIB, "bytes are moved")

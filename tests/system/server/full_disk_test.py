@@ -10,7 +10,7 @@ import time
 import unittest
 
 from lib import ROOT, tiers
-from lib.harness import PATIENCE_S, SystemTest, run, spawn, wait_for
+from lib.harness import PATIENCE_S, SystemTest, run, spawn, store_plain, wait_for
 from lib.kafka import KafkaCase, kcat
 from lib.nodes import ClusterCase
 from lib.raw_frames import DATA_APPENDED, Connection, append_block, event
@@ -343,4 +343,5 @@ class SharedDirectoryTest(OnSmallDisk, ClusterCase):
 
 
 if __name__ == "__main__":
+    store_plain()
     tiers.main()

@@ -13,7 +13,7 @@ import shutil
 import tarfile
 import unittest
 
-from lib.harness import SystemTest, bytes_below, run, wait_for
+from lib.harness import SystemTest, bytes_below, run, store_plain, wait_for
 from lib.raw_frames import Connection, event
 from lib.releases import RELEASES
 from lib.table_frames import ANY, Table
@@ -277,4 +277,5 @@ class LongGrowthTest(GrowthCase):
 
 
 if __name__ == "__main__":
+    store_plain()
     unittest.main()

@@ -7,7 +7,7 @@ import struct
 import unittest
 
 from lib import raw_frames as frames, tiers
-from lib.harness import bytes_below, run, wait_for
+from lib.harness import bytes_below, run, store_plain, wait_for
 from lib.raw_frames import NONE, event, utf
 from lib.store_case import SEGMENT, StoreTest, set_up
 
@@ -176,4 +176,5 @@ class MergeTest(StoreTest):
 
 
 if __name__ == "__main__":
+    store_plain()
     unittest.main()

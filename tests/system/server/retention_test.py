@@ -7,7 +7,7 @@ import unittest
 from datetime import UTC, datetime, timedelta
 
 from lib import tiers
-from lib.harness import SystemTest, bytes_below, run, wait_for
+from lib.harness import SystemTest, bytes_below, run, store_plain, wait_for
 
 KIB = 1024
 OPTIONS = ("--retention-period-seconds", "1s", "--tiering-window-bytes", "64KiB", "--tiering-age-max-seconds", "1s")
@@ -168,4 +168,5 @@ class RetentionTest(SystemTest):
 
 
 if __name__ == "__main__":
+    store_plain()
     tiers.main()

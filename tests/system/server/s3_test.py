@@ -18,7 +18,7 @@ import urllib.parse
 
 from lib import tiers
 from lib.distant_s3 import DistantS3
-from lib.harness import PATIENCE_S, Server, SystemTest, bytes_below, run, spawn, wait_for
+from lib.harness import PATIENCE_S, Server, SystemTest, bytes_below, run, spawn, store_plain, wait_for
 from lib.nodes import ClusterCase
 from lib.secure import Authority
 from lib.storage_servers import BUCKET, KEYS, Proxy, S3Server, isolate_from_aws
@@ -375,4 +375,5 @@ class ClusterTest(OnS3, ClusterCase):
 
 
 if __name__ == "__main__":
+    store_plain()
     tiers.main()

@@ -7,7 +7,7 @@ import re
 import shutil
 
 from lib import tiers
-from lib.harness import PATIENCE_S, SystemTest, bytes_below, run, spawn, wait_for
+from lib.harness import PATIENCE_S, SystemTest, bytes_below, run, spawn, store_plain, wait_for
 
 MIB = 1024 * 1024
 JOURNAL_BYTES = 64 * MIB
@@ -132,4 +132,5 @@ class TieringTest(SystemTest):
 
 
 if __name__ == "__main__":
+    store_plain()
     tiers.main()
