@@ -347,7 +347,9 @@ private:
             job.end(error_reply(400, "the request needs over " + std::to_string(JobNetwork::kReceivedBytesMax >> 20) +
                                          " MiB from the segment stores; ask for less, or use the command line"));
         };
-        JobNetwork network{runtime_.network, options_.inside, exhausted};
+        // These routes discard the bytes of their walks, and limit the rest themselves.
+        const bool walks = job.match.handle == get_newest_events || job.match.handle == get_older_events;
+        JobNetwork network{runtime_.network, options_.inside, walks ? std::function<void()>{} : exhausted};
         client::ClientCore client{with_network(runtime_, &network), client::Home{runtime_.executor, {}},
                                   std::make_unique<JobChannel>(calls_, job), Endpoint{"local", 0},
                                   client::Timeouts{.connect = kRetryTime, .retry = kRetryTime}};

@@ -31,42 +31,15 @@ std::size_t end_of_event(ByteView window, std::size_t at) {
     return end <= window.size() ? end : 0;
 }
 
-// Returns the start of the chain whose non-empty events cover the most bytes, or the window's size if there is none.
-// Empty events do not count, because any run of zeros looks like them.
-std::size_t likeliest_start(ByteView window) {
-    constexpr std::int32_t kNoChain = -1;
-    std::vector<std::int32_t> covered(window.size() + 1, kNoChain);
-    std::size_t best = window.size();
-    covered[best] = 0;
-    for (std::size_t at = window.size(); at-- > 0;) {
-        const std::size_t end = end_of_event(window, at);
-        if (end == 0 || covered[end] == kNoChain) continue;
-        covered[at] = covered[end] + static_cast<std::int32_t>(end - at > kWindowHeaderBytes ? end - at : 0);
-        if (covered[at] > covered[best]) best = at;
-    }
-    return best;
-}
-
-// Returns the starts of the events from `at` to the window's end, or nothing if these bytes are not events.
-std::vector<std::size_t> event_starts(ByteView window, std::size_t at) {
-    std::vector<std::size_t> starts;
-    while (at < window.size()) {
-        starts.push_back(at);
-        at = end_of_event(window, at);
-        if (at == 0) return {};
-    }
-    return starts;
-}
-
 }  // namespace
 
 std::vector<std::size_t> starts_in(const EventWindow& window) {
-    const ByteView bytes = window.bytes;
-    std::vector<std::size_t> starts = event_starts(bytes, window.inferred ? likeliest_start(bytes) : 0);
-    // A chain's first link may be payload that happens to point at a real event. In the widest window, a single link is
-    // more likely a large event.
-    const bool is_one_large = starts.size() == 1 && std::ssize(bytes) == kWindowBytesMax;
-    if (window.inferred && !is_one_large && !starts.empty()) starts.erase(starts.begin());
+    std::vector<std::size_t> starts;
+    for (std::size_t at = 0; at < window.bytes.size();) {
+        starts.push_back(at);
+        at = end_of_event(window.bytes, at);
+        if (at == 0) return {};
+    }
     return starts;
 }
 
@@ -104,7 +77,7 @@ WindowEvents events_in(const EventWindow& window, const EventChoice& choice, Dec
                                 {"offset", found.begin},
                                 {"size", size},
                                 {"data", to_base64(payload.substr(0, choice.shown_bytes))},
-                                {"inferred", window.inferred}});
+                                {"inferred", false}});
         std::string fields;
         events::append_head_fields(fields, head, choice.shown_bytes);
         if (!fields.empty()) found.events.back().update(Json::parse("{" + fields.substr(1) + "}"));

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Finds events from their end. A segment has no index of its events, and an event's header only leads to the next
-// event. So a route reads a window of bytes that ends with an event, and looks for a chain of headers that ends there.
+// Chooses the newest events in a window of a segment's bytes, which begins and ends between events.
 // Thread rule: events_in() on any thread, the rest on the controller's executor.
 #pragma once
 
@@ -28,7 +27,6 @@ struct EventWindow {
     ByteView bytes;
     SegmentId segment;
     std::int64_t begin = 0;
-    bool inferred = false;  // the window may begin inside an event
     // On a topic: the heads of the window's newest records by offset. The search leaves out the events before `oldest`.
     std::map<std::int64_t, Bytes> heads{};
     std::int64_t oldest = 0;
@@ -63,7 +61,7 @@ struct WindowEvents {
     std::string undecoded{};
 };
 
-// The places in the window where events begin, oldest first.
+// The places in the window where events begin, oldest first. There are none if its bytes are not events.
 std::vector<std::size_t> starts_in(const EventWindow& window);
 // `filter` may be null. With one, the search also stops after a limited amount of decoding.
 WindowEvents events_in(const EventWindow& window, const EventChoice& choice, DecodingFilter* filter);

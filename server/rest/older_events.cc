@@ -14,6 +14,7 @@
 #include "common/runtime/at_once.h"
 #include "common/wire/event.h"
 #include "server/events/cursor.h"
+#include "server/rest/event_boundaries.h"
 #include "server/rest/event_window.h"
 #include "server/rest/registry_routes.h"
 #include "server/rest/routes.h"
@@ -71,6 +72,7 @@ public:
             if (moved && deadline.passed(call_.client.runtime.clock)) break;
             // The windows of one search add up to less than twice the widest.
             if (queue_.front()->found.empty() && read_bytes_ + 2 * kWindowBytesMax > kSampleReadBytesMax) break;
+            if (queue_.front()->found.empty() && walked_bytes_ >= kWalkBytesMax) break;
             std::ranges::pop_heap(queue_, comes_later);
             Cursor& cursor = *queue_.back();
             queue_.pop_back();
@@ -130,6 +132,7 @@ private:
         std::vector<Json> found{};  // all chosen events from `examined` to `end`, oldest first
         std::int64_t examined = 0;
         std::int64_t turns = 0;
+        EventBoundaries boundaries{};
     };
 
     // Within a second, successors precede their predecessors, and the other segments take turns.
@@ -303,17 +306,20 @@ private:
         cursor.examined = floor;
         const std::int64_t first_size = choice_.filters() ? 8 * kFirstWindowBytes : kFirstWindowBytes;
         for (std::int64_t size = first_size; size <= kWindowBytesMax; size *= 8) {
-            const std::int64_t begin = std::max(floor, cursor.end - size);
+            const EventBoundaries::Search wanted{stream_, cursor.id, floor, cursor.end - size, cursor.end};
+            MR_CO_TRY(const auto boundary,
+                      co_await cursor.boundaries.find(questions_, cursor.times, wanted, walked_bytes_));
+            if (!boundary) break;
+            const std::int64_t begin = *boundary;
+            if (begin == cursor.end) continue;
             read_bytes_ += cursor.end - begin;
             MR_CO_TRY(const ByteBuffer window, co_await questions_.bytes(stream_, cursor.id, begin, cursor.end));
-            MR_CO_TRY(WindowEvents found, co_await search({window.view(), cursor.id, begin, begin > floor}));
-            if (found.begin < cursor.end) {
-                cursor.examined = found.begin;
-                cursor.found = std::move(found.events);
-                std::ranges::reverse(cursor.found);
-                co_return ok();
-            }
-            if (begin == floor) break;
+            MR_CO_TRY(WindowEvents found, co_await search({window.view(), cursor.id, begin}));
+            if (found.begin == cursor.end) break;
+            cursor.examined = found.begin;
+            cursor.found = std::move(found.events);
+            std::ranges::reverse(cursor.found);
+            co_return ok();
         }
         ++skipped_;
         co_return ok();
@@ -330,6 +336,7 @@ private:
     bool is_topic_ = false;
     std::size_t skipped_ = 0;
     std::int64_t read_bytes_ = 0;
+    std::int64_t walked_bytes_ = 0;
 };
 
 Result<EventChoice> event_choice(const Call& call, std::string contains) {

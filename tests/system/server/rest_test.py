@@ -343,6 +343,8 @@ class OperationsTest(RestCase):
             # Zeros look like empty events, and small 64-bit numbers like headers.
             "zeros": [bytes(chance.randrange(1, 9000)) for _ in range(200)],
             "numbers": [struct.pack(">40q", *(chance.randrange(11, 256) for _ in range(40))) for _ in range(2000)],
+            # Each payload looks like events, and is longer than the first window.
+            "nested": [struct.pack(">ii4s", 0, 4, b"fake") * 10_000 for _ in range(8)],
             "large": [bytes([65 + number]) * 100_000 for number in range(8)],
         }
         for stream, events in kinds.items():
@@ -353,7 +355,17 @@ class OperationsTest(RestCase):
                 newest = events[:-4:-1]
                 self.assertEqual(data_of(sample), [event[:300] for event in newest])
                 shown = [(each["size"], each["inferred"]) for each in sample["events"]]
-                self.assertEqual(shown, [(len(event), True) for event in newest])
+                self.assertEqual(shown, [(len(event), False) for event in newest])
+
+    def test_a_walk_to_the_newest_events_may_pass_more_than_a_request_holds(self):
+        self.start()
+        self.create("bulk")
+        # A transaction has one mark in the time index, before its 30 MB.
+        events = [b"%d " % number + b"x" * 10_000 for number in range(3000)]
+        self.cli("write", "shop/bulk", "--atomic", stdin=b"\n".join(events))
+        for route in ("getNewestEvents", "getOlderEvents"):
+            page = self.rest(route, scope="shop", stream="bulk", limit=100, max_bytes=8)
+            self.assertEqual(data_of(page), [event[:8] for event in events[:-101:-1]])
 
 
 class OlderEventsTest(RestCase):
