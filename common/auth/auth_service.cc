@@ -20,6 +20,12 @@ void name_changed_rules(const Users& users) {
     }
 }
 
+// A failed copy or a full disk leaves an empty file, which would lock everybody out.
+Result<void> refuse_emptied(std::string_view text) {
+    if (text.find_first_not_of(" \t\r\n") != std::string_view::npos) return ok();
+    return Error{ErrorCode::kInvalidArgument, "the file is empty. To remove all users, leave a comment in it"};
+}
+
 }  // namespace
 
 AuthService::AuthService(const Runtime& runtime, const AuthOptions& options)
@@ -30,6 +36,7 @@ AuthService::AuthService(const Runtime& runtime, const AuthOptions& options)
         watchers_.emplace_back(runtime, "users file", options.users_file, kMaxUsersFileBytes,
                                [this, path = options.users_file, on_users = options.on_users,
                                 is_first = true](std::string_view text) mutable -> Result<void> {
+                                   if (!is_first) MR_TRY_VOID(refuse_emptied(text));
                                    MR_TRY(Users users, Users::parse(text));
                                    for (const std::string& warning : users.warnings())
                                        MR_LOG_WARN("users file has a needless entry", {"path", path},

@@ -365,6 +365,13 @@ TEST_F(Auth, ServiceReloadsFilesAndKeepsTheLastGoodOnes) {
     save("/d/users", "nonsense");
     EXPECT_TRUE(knows("ann"));
     EXPECT_THAT(service->trouble(), HasSubstr("line 1"));
+    save("/d/users", "\n");
+    EXPECT_TRUE(knows("ann"));
+    EXPECT_THAT(service->trouble(), HasSubstr("is empty"));
+    save("/d/users", "# no users\n");
+    EXPECT_FALSE(knows("ann"));
+    save("/d/users", "ann::");
+    EXPECT_TRUE(knows("ann"));
     world.run([this] { return runtime.disk.remove("/d/users"); }).value();
     EXPECT_TRUE(knows("ann"));
     EXPECT_THAT(service->trouble(), Not(HasSubstr("line 1")));

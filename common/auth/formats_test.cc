@@ -318,6 +318,7 @@ TEST(UsersFile, EditsKeepOtherLinesAndRemoveRepeatedOnes) {
         "a::\r\n# a: note\r\nab::\r\na::";
     EXPECT_EQ(Users::parse(text)->all().size(), 2u);
     EXPECT_EQ(without_user(text, "a"), "\xEF\xBB\xBF# a: note\r\nab::\r\n");
+    EXPECT_EQ(without_user("a::\n", "a"), "# no users\n");
     EXPECT_EQ(with_user(text, User{"ab", {}, rules_of("prn::/,READ")}),
               "\xEF\xBB\xBF"
               "a::\r\n# a: note\r\nab::prn::/,READ;\r\na::");

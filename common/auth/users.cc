@@ -247,7 +247,9 @@ std::string with_user(std::string_view text, const User& user) {
 }
 
 std::string without_user(std::string_view text, std::string_view name) {
-    return never_utf16(with_line_replaced(text, name, "").value_or(std::string{text}));
+    std::string rest = never_utf16(with_line_replaced(text, name, "").value_or(std::string{text}));
+    // A running server refuses an empty file, and would keep the last user.
+    return ContentLines{rest}.next() || rest.find('#') != std::string::npos ? rest : rest + "# no users\n";
 }
 
 }  // namespace millrace::auth
