@@ -107,6 +107,14 @@ groups:
           summary: "{{ $labels.instance }} has found damage in long-term storage."
           runbook: docs/troubleshooting.md#millracestoragedamaged
 
+      - alert: MillraceStorageUnreadable
+        expr: millrace_segmentstore_unreadable_objects_state == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Long-term storage refuses to give {{ $labels.instance }} some of its objects."
+          runbook: docs/troubleshooting.md#millracestorageunreadable
+
       - alert: MillraceStorageBehind
         expr: max by (job, instance) (millrace_segmentstore_untiered_age_seconds) > 1800
         for: 5m

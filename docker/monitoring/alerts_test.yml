@@ -238,6 +238,24 @@ tests:
               runbook: docs/troubleshooting.md#millracestoragedamaged
       - {eval_time: 7m, alertname: MillraceStorageDamaged, exp_alerts: []}
 
+  - name: MillraceStorageUnreadable
+    interval: 1m
+    input_series:
+      - series: 'millrace_segmentstore_unreadable_objects_state{job="millrace", instance="bad"}'
+        values: 0 1x4 0x3
+      - series: 'millrace_segmentstore_unreadable_objects_state{job="millrace", instance="mended"}'
+        values: 0 0 0 1 0x5
+    alert_rule_test:
+      - {eval_time: 2m, alertname: MillraceStorageUnreadable, exp_alerts: []}
+      - eval_time: 3m
+        alertname: MillraceStorageUnreadable
+        exp_alerts:
+          - exp_labels: {severity: critical, job: millrace, instance: bad}
+            exp_annotations:
+              summary: Long-term storage refuses to give bad some of its objects.
+              runbook: docs/troubleshooting.md#millracestorageunreadable
+      - {eval_time: 7m, alertname: MillraceStorageUnreadable, exp_alerts: []}
+
   - name: MillraceTieringFails
     interval: 1m
     input_series:

@@ -65,6 +65,7 @@ void SegmentStoreImpl::keep_house() {
     backlog_.note(sum.untiered_bytes, runtime_.clock.now());
     ServerMetrics& metrics = commons_.metrics;
     metrics.log_full.set(short_since_ ? 1 : 0);
+    metrics.unreadable_objects.set(refusals().empty() ? 0 : 1);
     metrics.count(connections, *commons_.received, sum.idle_buffer_bytes);
     metrics.cache_bytes.set(static_cast<double>(sum.cache_bytes));
     metrics.admitted_bytes.set(static_cast<double>(sum.admitted_bytes));

@@ -32,6 +32,8 @@ struct ServerMetrics {
     telemetry::Gauge& admitted_bytes_max;
     telemetry::Gauge& log_full =
         telemetry::gauge("millrace_segmentstore_log_full_state", "1 while appends wait because the log has no room");
+    telemetry::Gauge& unreadable_objects = telemetry::gauge("millrace_segmentstore_unreadable_objects_state",
+                                                            "1 while long-term storage refuses to read some objects");
     telemetry::ErrorCounters errors{"millrace_segmentstore_errors_total",
                                     "Errors that closed a connection or stopped the store, by error code"};
 

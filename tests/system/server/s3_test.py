@@ -139,6 +139,7 @@ class StandaloneTest(OneServer):
             self.proxy.add_fault("reply", f"GET {name}", status=status, body=f"<Error><Code>{code}</Code></Error>")
             wait_for(lambda: name in troubles(server), "/health to name the object")
             self.assertRegex(troubles(server), f"^unreadable objects: .*{code}")
+            wait_for(lambda: server.metrics()["millrace_segmentstore_unreadable_objects_state"] == 1, "the metric")
             for words in (("storage", "verify"), ("storage", "accept-loss"), ("storage", "flush"), ("read", "s/t")):
                 refused = command(*words)
                 self.refused(refused, 1, name, code)
