@@ -37,6 +37,7 @@ struct GroupArguments {
     bool is_shared = false;
     ShareGroupWords share;
     bool is_kafka = false;
+    bool is_not_kafka = false;
     bool if_not_exists = false;
     bool is_forced = false;
 };
@@ -105,7 +106,6 @@ struct GroupCommand {
                 if (result && after && std::ranges::count(after->streams, one.stream, &GroupStream::stream) == 0)
                     remark(line, "the group no longer reads " + one.stream.to_string());
             }
-            if (result) remark_on_hidden_kafka_group(line, arguments.group);
             return report(result, "reset", {{"reset", true}});
         };
         if (arguments.checkpoint_file || arguments.reset_to == "checkpoint") {
@@ -118,6 +118,9 @@ struct GroupCommand {
         const bool stays = arguments.reset_to == "current";
         const auto place = parse_place(line, "--to", stays ? "head" : arguments.reset_to, std::nullopt);
         if (!place) return fail_usage(line, place.error());
+        // A Kafka group takes only head, tail and times.
+        if (const auto clear = stays || place->position ? ok() : refuse_namesake(); !clear)
+            return fail(line, clear.error());
         // A position moves only its own stream.
         const bool has_others = config->streams.size() > 1 || !arguments.streams.empty();
         if (stays || (has_others && place->position)) {
@@ -140,14 +143,20 @@ struct GroupCommand {
     int unmark() const { return report(client.groups().unmark(name), "has no mark", {{"marked", false}}); }
 
     int remove() const {
+        if (const auto clear = client.groups().configuration(name) ? refuse_namesake() : ok(); !clear)
+            return fail(line, clear.error());
         const Result<void> removed = client.groups().remove(name);
         if (!removed) return fail_or_try_kafka(records::KafkaGroupsRequest::DELETE, removed.error());
-        remark_on_hidden_kafka_group(line, arguments.group);
         return report(removed, "deleted", {{"deleted", true}});
     }
 
 private:
+    Result<void> refuse_namesake() const {
+        return arguments.is_not_kafka ? ok() : refuse_kafka_namesake(line, arguments.group);
+    }
+
     int fail_or_try_kafka(records::KafkaGroupsRequest::Action action, const Error& error) const {
+        if (arguments.is_not_kafka) return fail(line, error);
         // A reader group of this name may exist, so the command must not choose the other one by itself.
         if (error.is(ErrorCode::kPermissionDenied))
             return fail(line, {error.code(), error.detail() + "; for a Kafka group, add --kafka"});
@@ -417,6 +426,10 @@ void add_group_commands(CLI::App& root, CommandLine& line) {
     CLI::App* remove = add("delete", &GroupCommand::remove, "Delete a group and its position; its running readers fail",
                            "Examples:\n  millrace group delete logs/indexer");
     for (CLI::App* command : {reset, remove}) {
+        command
+            ->add_flag("--no-kafka", arguments->is_not_kafka,
+                       "Use the reader group even if a Kafka group has that name")
+            ->excludes("--kafka");
         command->add_flag("--force", arguments->is_forced,
                           "Change a share group although workers hold records, so that a key can be at two of them");
     }

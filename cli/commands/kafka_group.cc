@@ -2,6 +2,7 @@
 #include "cli/commands/kafka_group.h"
 
 #include <algorithm>
+#include <array>
 #include <utility>
 
 #include <nlohmann/json.hpp>
@@ -340,12 +341,16 @@ int run_kafka_group(const CommandLine& line, const KafkaGroupWords& words, std::
         line, line.json() ? server::json_text(json) : name + " reset; its lag in records is " + kafka_lag(group));
 }
 
-void remark_on_hidden_kafka_group(const CommandLine& line, const std::string& group) {
+Result<void> refuse_kafka_namesake(const CommandLine& line, const std::string& group) {
     const Result<KafkaRequest> request = request_about(group, {});
     const auto found = request ? call_kafka_groups(line, *request) : request.error();
-    if (!found) return;
+    // Other errors mean that the server has no such group for this user.
+    constexpr std::array kNoAnswer{ErrorCode::kUnavailable, ErrorCode::kTimedOut, ErrorCode::kCancelled};
+    if (!found && std::ranges::count(kNoAnswer, found.error().code()) == 0) return ok();
+    if (!found) return Error{found.error().code(), found.error().detail() + "; for the reader group, add --no-kafka"};
     const std::string kind = found->groups(0).type() == "share" ? "share group" : "Kafka group";
-    remark(line, "only the reader group has changed, and not the " + kind + " " + group + "; for that, add --kafka");
+    return Error{ErrorCode::kFailedPrecondition,
+                 group + " names both a " + kind + " and a reader group. Choose one with --kafka or --no-kafka"};
 }
 
 Result<records::KafkaGroups> list_kafka_groups(const CommandLine& line, const std::string& scope) {

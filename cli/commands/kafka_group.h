@@ -38,8 +38,8 @@ int update_kafka_group(const CommandLine& line, const std::string& group, const 
 // Returns the exit code. With `if_missing`, the user may have meant a reader group, and gets that error unless the
 // Kafka group exists.
 int run_kafka_group(const CommandLine& line, const KafkaGroupWords& words, std::optional<Error> if_missing = {});
-// Call this after a change of the reader group `group`. It tells the user of a Kafka group with the same name.
-void remark_on_hidden_kafka_group(const CommandLine& line, const std::string& group);
+// Fails if a Kafka group has the name of the reader group `group`, so that the user may have meant either.
+Result<void> refuse_kafka_namesake(const CommandLine& line, const std::string& group);
 
 // An empty scope means all.
 Result<records::KafkaGroups> list_kafka_groups(const CommandLine& line, const std::string& scope);

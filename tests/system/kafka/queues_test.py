@@ -299,14 +299,16 @@ class CommandTest(WorkersCase):
         odd, long = (json.loads(Path(self.path(name)).read_text()) for name in "01")
         self.assertEqual((odd["key"], odd["headers"], long["fields_cut"]), ("a\0b", headers, True))
 
-    def test_a_change_of_a_reader_group_names_the_queue_that_it_hides(self) -> None:
+    def test_a_change_must_choose_between_a_reader_group_and_a_queue_of_one_name(self) -> None:
         self.start()
         self.create_queue("mail")
         for change in (("reset", "--to", "head"), ("delete",)):
             for name in ("kafka/mail", "kafka/alone"):
                 self.cli("group", "create", name, "jobs", "--if-not-exists")
-            self.assertIn("not the share group kafka/mail", self.attempt("group", *change, "kafka/mail").err)
+            self.refused(self.attempt("group", *change, "kafka/mail"), 1, "both a share group and a reader group")
+            self.cli("group", *change, "kafka/mail", "--no-kafka")
             self.assertEqual(self.done(self.attempt("group", *change, "kafka/alone")).err, "")
+        self.refused(self.attempt("group", "delete", "kafka/mail", "--no-kafka"), 1, "kafka/mail")
         self.assertEqual(self.cli("group", "list", "kafka"), b"")
         self.assertEqual(self.cli("group", "list", "kafka", "--kafka"), b"g_1\nmail\n")
 
