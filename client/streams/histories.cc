@@ -60,7 +60,9 @@ Result<void> check_history(std::string_view what, const records::Histories& hist
         return Error{ErrorCode::kFailedPrecondition,
                      std::string{what} + " belongs to a history that stream " + position.stream.to_string() +
                          " does not know. It comes from another server, or from a time that a restore or a recovery "
-                         "has undone"};
+                         "has undone, or a recovery has rebuilt the stream. If you know that the stream has the same "
+                         "events up to there, use " +
+                         Position{position.stream, position.offsets}.to_string()};
     }
     if (history->steps().empty()) return ok();
     // A later recovery may have gone back further.

@@ -68,7 +68,9 @@ record Histories(int current, List<Past.EndedHistory> ended) {
             throw new MillraceException(
                     Code.FAILED_PRECONDITION,
                     what + " belongs to a history that stream " + stream + " does not know. It comes from another"
-                            + " server, or from a time that a restore or a recovery has undone");
+                            + " server, or from a time that a restore or a recovery has undone, or a recovery has"
+                            + " rebuilt the stream. If you know that the stream has the same events up to there,"
+                            + " remove the ~ and all that follows from the position's text");
         }
         // A copy still follows a history that has no end.
         if (ended.get(index).getStepsCount() == 0) return;
