@@ -6,6 +6,7 @@
 #include "client/control/call_into.h"
 #include "common/base/error_reasons.h"
 #include "proto/controller/controller.pb.h"
+#include "proto/controller/ticket.h"
 
 namespace millrace::client::group {
 
@@ -104,11 +105,28 @@ Task<Result<Config>> fetch_config(ControllerClient& controller, GroupName group)
     co_return reply.status() == Reply::RG_NOT_FOUND ? no_such_group(group) : failed_to("look up", group);
 }
 
-Task<Result<bool>> update_config(ControllerClient& controller, GroupName group, Config config) {
+Task<Result<std::uint64_t>> take_ticket(ControllerClient& controller) {
+    const Result<std::string> reply = co_await controller.call(std::string{proto::kTicketMethod}, "");
+    if (reply) co_return proto::ticket_in(*reply);
+    if (reply.error().is(ErrorCode::kUnsupported) || reply.error().is(ErrorCode::kInvalidArgument)) co_return 0;
+    co_return Error{reply.error()}.not_applied();
+}
+
+Task<Result<bool>> update_config(ControllerClient& controller, GroupName group, Config config, std::uint64_t ticket) {
     using Reply = api::UpdateReaderGroupResponse;
+    auto request = to_message(group, config);
+    if (ticket != 0) proto::set_ticket(request, ticket);
     Reply reply;
-    MR_CO_TRY_VOID(co_await call_into(controller, "updateReaderGroup", controller.for_workflow(),
-                                      to_message(group, config), reply));
+    const Result<Fate> called =
+        co_await call_into(controller, "updateReaderGroup", controller.for_workflow(), request, reply);
+    if (!called && proto::fate_of_ticket(called.error())) {
+        co_return Error{ErrorCode::kFailedPrecondition,
+                        "a reader with a bookmark has joined group " + group.to_string() +
+                            " during the reset, or the group was reset meanwhile, so its position may have moved. "
+                            "Stop the readers, and try again",
+                        called.error().fate()};
+    }
+    if (!called) co_return called.error();
     if (reply.status() == Reply::SUCCESS) co_return true;
     if (reply.status() == Reply::INVALID_CONFIG) co_return false;
     co_return reply.status() == Reply::RG_NOT_FOUND ? no_such_group(group) : failed_to("update", group);

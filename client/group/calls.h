@@ -15,8 +15,12 @@ Error no_such_group(const GroupName& group);
 // Returns the stored configuration, whose id shows whether this call created the group.
 Task<Result<Config>> create_group(ControllerClient& controller, GroupName group, Config config);
 Task<Result<Config>> fetch_config(ControllerClient& controller, GroupName group);
+// Returns 0 if the server has no tickets.
+Task<Result<std::uint64_t>> take_ticket(ControllerClient& controller);
 // Increments the generation. Returns false if the stored id or generation differs from that of `config`.
-Task<Result<bool>> update_config(ControllerClient& controller, GroupName group, Config config);
+// kFailedPrecondition: since the `ticket`, a reader has opened its bookmark, or the group was reset.
+Task<Result<bool>> update_config(ControllerClient& controller, GroupName group, Config config,
+                                 std::uint64_t ticket = 0);
 Task<Result<void>> delete_group(ControllerClient& controller, GroupName group, Config config);
 // kFailedPrecondition: the controller refuses the cut.
 Task<Result<void>> update_subscriber(ControllerClient& controller, GroupName group, Config config, StreamName stream,

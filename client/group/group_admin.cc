@@ -206,7 +206,10 @@ Task<Result<void>> GroupAdmin::recover_readers(GroupName group, bool unmarks) {
         MR_CO_TRY_VOID(co_await check_group_history(client_, replica));
         co_return co_await recover_ended_stays(client_, replica, unmarks);
     };
-    MR_CO_TRY_VOID(co_await with_replica(std::move(group), recover));
+    // A reader that the recovery does not see opens its bookmark after this ticket.
+    MR_CO_TRY(const std::uint64_t ticket, co_await take_ticket(client_.controller));
+    MR_CO_TRY_VOID(co_await with_replica(group, recover));
+    if (!unmarks) recovered_[group.to_string()] = ticket;
     co_return ok();
 }
 
@@ -279,6 +282,8 @@ Task<Result<Checkpoint>> GroupAdmin::last_checkpoint(GroupName group) {
 }
 
 Task<Result<void>> GroupAdmin::reset(GroupName group, GroupConfig config) {
+    const auto recovered = recovered_.extract(group.to_string());
+    const std::uint64_t ticket = recovered.empty() ? 0 : recovered.mapped();
     const auto restart = [&](Replica& replica) -> Task<Result<void>> {
         MR_CO_TRY(Config next, co_await to_stored_config(client_, config));
         for (bool accepted = false; !accepted;) {
@@ -287,7 +292,7 @@ Task<Result<void>> GroupAdmin::reset(GroupName group, GroupConfig config) {
             next.generation = current.generation;
             // If this process dies after the controller's update, the flag makes the readers finish the reset.
             MR_CO_TRY_VOID(co_await replica.write([](const State&) { return Updates{SetResetting{true}}; }));
-            MR_CO_TRY(accepted, co_await update_config(client_.controller, group, next));
+            MR_CO_TRY(accepted, co_await update_config(client_.controller, group, next, ticket));
         }
         ++next.generation;
         auto first = co_await first_state(client_, next);

@@ -4,6 +4,8 @@
 // Thread rule: executor-confined. Lifetime: this object and the client core outlive every call.
 #pragma once
 
+#include <map>
+
 #include "client/group/replica.h"
 
 #include "client/group/frontier.h"
@@ -47,6 +49,7 @@ private:
     Task<Result<Checkpoint>> to_checkpoint(std::string name, State state, Offsets offsets, bool predates);
 
     ClientCore& client_;
+    std::map<std::string, std::uint64_t> recovered_;  // by group: the ticket of recover_readers(), for the next reset
 };
 
 }  // namespace millrace::client::group

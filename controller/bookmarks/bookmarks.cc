@@ -95,6 +95,7 @@ Task<Result<records::BookmarkReply>> Bookmarks::open(Request request) {
     records::BookmarkRecord record;
     Reply reply;
     if (request.has_reader()) {
+        MR_CO_TRY_VOID(co_await announce({request.scope(), request.name()}));
         MR_CO_TRY(const std::optional<std::string> group, co_await group_of(request));
         reply.set_outcome(group ? Reply::OK : Reply::FENCED);
         if (!group) co_return reply;

@@ -51,6 +51,7 @@ private:
 
     // Returns the group's id, or nothing if the group has been reset since the reader's state.
     Task<Result<std::optional<std::string>>> group_of(Request request);
+    Task<Result<void>> announce(stream::ReaderGroupName name);
     // Removes the bookmarks of readers whose group is reset or deleted. An empty `group` stands for all.
     Task<Result<void>> sweep(std::string scope, std::string group);
     template <class Message>

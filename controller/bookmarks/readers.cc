@@ -24,6 +24,19 @@ Task<Result<std::optional<std::string>>> Bookmarks::group_of(Request request) {
     co_return std::optional{group.record.id()};
 }
 
+// Writes the group's record unchanged, so that a reset with an earlier ticket fails. A reset that comes first fences
+// the reader instead.
+Task<Result<void>> Bookmarks::announce(stream::ReaderGroupName name) {
+    MR_CO_TRY(const store::StoredReaderGroup group, co_await streams_.reader_group(name));
+    if (MR_MUTANT("bookmarks.open_unannounced")) co_return ok();
+    const Result<void> written = co_await streams_.update_reader_group(name, group, group.record);
+    if (written || !written.error().is(ErrorCode::kVersionMismatch)) co_return written;
+    // Another write to the record serves as well, but the conflict may have been about its bucket.
+    MR_CO_TRY(const store::StoredReaderGroup now, co_await streams_.reader_group(name));
+    if (now.changed != group.changed) co_return ok();
+    co_return Error{ErrorCode::kUnavailable, "the groups of scope " + name.scope + " are changing; try again"};
+}
+
 Task<Result<records::BookmarkReply>> Bookmarks::recover(Request request) {
     MR_CO_TRY_VOID(check_request(request));
     if (!request.has_reader()) co_return Error{ErrorCode::kInvalidArgument, "recoverBookmarks needs a reader"};

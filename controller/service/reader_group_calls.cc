@@ -222,6 +222,9 @@ Task<Result<pb::UpdateReaderGroupResponse>> Service::update_reader_group(pb::Rea
         if (!ours || generation != request.generation() || generation == std::numeric_limits<std::int64_t>::max()) {
             co_return answer(pb::UpdateReaderGroupResponse::INVALID_CONFIG, request.generation());
         }
+        // The caller keeps positions that a reader's bookmark may have passed since; see Bookmarks::announce().
+        if (proto::is_after(group->changed.number(), proto::ticket_of(request)))
+            co_return proto::outdated_ticket(Fate::kNotApplied);
         ReaderGroupRecord now = group->record;
         *now.mutable_config() = config;
         now.set_generation(generation + 1);

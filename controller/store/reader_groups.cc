@@ -27,7 +27,7 @@ Task<Result<StoredReaderGroup>> StreamStore::reader_group(stream::ReaderGroupNam
         co_return std::move(node).error();
     }
     MR_CO_TRY(records::ReaderGroupRecord record, parsed<records::ReaderGroupRecord>(path, node->value));
-    co_return StoredReaderGroup{std::move(record), node->stat.version, node->stat.created};
+    co_return StoredReaderGroup{std::move(record), node->stat.version, node->stat.created, node->stat.changed};
 }
 
 Task<Result<void>> StreamStore::create_reader_group(stream::ReaderGroupName name, records::ReaderGroupRecord record,

@@ -44,6 +44,7 @@ struct StoredReaderGroup {
     records::ReaderGroupRecord record;
     metadata::Version version;
     metadata::ChangeId created;  // distinguishes groups that reuse a name
+    metadata::ChangeId changed{};
 };
 
 struct StoredRetention {
@@ -213,8 +214,8 @@ public:
     Task<Result<std::vector<StoredWriter>>> writers(StreamName name);
     Task<Result<StoredWriter>> writer(StreamName name, std::string id);
     // Stores `writer.record`. Returns false if the record has changed since it was read. kFailedPrecondition: too many
-    // writers.
-    Task<Result<bool>> put_writer(StreamName name, StoredWriter writer);
+    // writers. It refuses to create the record if the stream may have lost a writer since the `ticket`.
+    Task<Result<bool>> put_writer(StreamName name, StoredWriter writer, std::uint64_t ticket = 0);
     // Returns false if the record has changed since it was read.
     Task<Result<bool>> remove_writer(StoredWriter writer);
     // Takes the stream out of streams_with_writers(), unless it has a writer.

@@ -281,7 +281,8 @@ public:
         return Error{ErrorCode::kUnsupported, "this subclass of GroupManager does not implement unmark()"};
     }
     // Stores the last commits of readers with bookmarks that have left, so that describe() has the exact position.
-    // kFailedPrecondition: such a reader is still in the group.
+    // kFailedPrecondition: such a reader is still in the group. If one joins afterwards, this manager's next reset of
+    // the group fails with that error, so a reset to the described position doubles no output.
     virtual Result<void> recover_readers(const GroupName& /*group*/) {
         return Error{ErrorCode::kUnsupported, "this subclass of GroupManager does not implement recover_readers()"};
     }

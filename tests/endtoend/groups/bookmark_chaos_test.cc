@@ -228,6 +228,39 @@ TEST(BookmarkGroups, AnOperatorRecoversTheLastCommitOfADeadReader) {
     }
 }
 
+// Returns the size of the output for ten events, which a reader copies while the operator resets to the current
+// position.
+std::size_t output_after_an_overtaken_reset(bool reader_leaves) {
+    BookmarkWorld test{1, false};
+    test.must(test.groups.create(kGroup, {.streams = {{kFirst}}}));
+    test.must(test.write(kFirst, 10));
+    const auto current = [&test] {
+        test.must(test.groups.recover_readers(kGroup, false));
+        return GroupConfig{.streams = {{kFirst, test.must(test.groups.describe(kGroup)).streams.at(0).position}}};
+    };
+    const GroupConfig overtaken = current();
+    GroupApp& reader = test.start_in_group({});
+    test.world.run_for(5s);
+    if (reader_leaves) test.leave(reader);
+    const Result<void> reset = test.run(test.groups.reset(kGroup, overtaken));
+    EXPECT_TRUE(reset || reset.error().is(ErrorCode::kFailedPrecondition)) << reset.error().to_string();
+    test.world.run_for(5s);
+    if (!reader_leaves) test.leave(reader);
+
+    test.must(test.groups.reset(kGroup, current()));
+    test.start_in_group({});
+    test.world.run_for(5s);
+    return test.must(payloads_of(test.operator_process.core, kOutputs[0])).size();
+}
+
+TEST(BookmarkGroups, AReaderThatJoinsDuringAResetToTheCurrentPositionFailsIt) {
+    for (const bool reader_leaves : {false, true}) {
+        EXPECT_EQ(output_after_an_overtaken_reset(reader_leaves), 10U);
+        const sim::ScopedMutant mutant{"bookmarks.open_unannounced"};
+        EXPECT_EQ(output_after_an_overtaken_reset(reader_leaves), 20U);
+    }
+}
+
 TEST(BookmarkMarks, OnlyTheSameMarkOrAnUnmarkOpensTheBookmark) {
     BookmarkWorld test{1, false};
     client::ClientCore& core = test.operator_process.core;
