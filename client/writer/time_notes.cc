@@ -6,6 +6,7 @@
 
 #include "proto/controller/controller.pb.h"
 #include "proto/controller/methods.h"
+#include "proto/controller/ticket.h"
 
 namespace millrace::client {
 
@@ -16,6 +17,16 @@ namespace pb = io::pravega::controller::stream::api::grpc::v1;
 void name_noted_stream(const StreamName& stream, pb::StreamInfo& info) {
     info.set_scope(stream.scope);
     info.set_stream(stream.stream);
+}
+
+// Only a note that adds its writer needs a real ticket. The oldest one serves the others, and costs no call.
+Task<Result<std::string>> send_note(ControllerClient& controller, std::string note) {
+    const std::string method = proto::controller_method("noteTimestampFromWriter");
+    Result<std::string> reply = co_await controller.call(method, note + proto::ticket_reply(1));
+    if (reply || !proto::fate_of_ticket(reply.error())) co_return reply;
+    MR_CO_TRY(auto answer, co_await controller.controllers().call_once(
+                               {method, note}, {std::string{proto::kTicketMethod}, ""}, controller.normally()));
+    co_return std::move(answer.body);
 }
 
 Result<void> outcome_of_note(const Result<std::string>& body) {
@@ -60,8 +71,7 @@ Task<Result<void>> TimeNotes::note(std::int64_t time, WriterPosition position) {
         offset = sent = std::max(offset, sent);
         (*request.mutable_position()->mutable_cut())[segment.value] = offset;
     }
-    Result<void> noted = outcome_of_note(
-        co_await controller_.call(proto::controller_method("noteTimestampFromWriter"), request.SerializeAsString()));
+    Result<void> noted = outcome_of_note(co_await send_note(controller_, request.SerializeAsString()));
     if (!noted) co_return std::move(noted).error().while_doing("noting a time for stream " + stream_.to_string());
     sent_ = std::move(position);
     co_return ok();

@@ -48,8 +48,11 @@ Task<Result<pb::TimestampResponse>> Service::note_timestamp(pb::TimestampFromWri
     *note.mutable_position() = to_cut(request.position().cut());
     if (!is_possible(note.position(), stream->record)) co_return answer(pb::TimestampResponse::INVALID_POSITION);
 
+    const proto::Ticket ticket = proto::ticket_of(request);
     for (int attempt = 0; attempt < kStreamAttempts; ++attempt) {
         MR_CO_TRY(store::StoredWriter writer, co_await store_.writer(name, request.writer()));
+        if (writer.record.removed() && proto::is_after(writer.changed.number(), ticket))
+            co_return proto::outdated_ticket(Fate::kNotApplied);
         if (!writer.version || writer.record.stream() != note.stream()) {
             // A late note for a deleted stream of this name has lower segment numbers than this stream.
             MR_CO_TRY(const auto origin, co_await store_.epoch_record(name, stream, 0));
@@ -67,7 +70,7 @@ Task<Result<pb::TimestampResponse>> Service::note_timestamp(pb::TimestampFromWri
             co_return answer(pb::TimestampResponse::INVALID_POSITION);
         }
         writer.record = note;
-        MR_CO_TRY(const bool stored, co_await store_.put_writer(name, std::move(writer)));
+        MR_CO_TRY(const bool stored, co_await store_.put_writer(name, std::move(writer), ticket));
         if (stored) co_return answer(pb::TimestampResponse::SUCCESS);
     }
     co_return gave_up(name, std::nullopt);

@@ -5,6 +5,7 @@
 #include "controller/store/paths.h"
 #include "controller/store/stream_store.h"
 #include "controller/store/values.h"
+#include "proto/controller/ticket.h"
 
 namespace millrace::controller::store {
 
@@ -54,7 +55,7 @@ Task<Result<StoredWriter>> StreamStore::writer_at(std::string path, metadata::Fr
     co_return StoredWriter{path, std::move(record), node->stat.version, node->stat.changed};
 }
 
-Task<Result<bool>> StreamStore::put_writer(StreamName name, StoredWriter writer) {
+Task<Result<bool>> StreamStore::put_writer(StreamName name, StoredWriter writer, std::uint64_t ticket) {
     std::string value = stored(std::move(writer.record));
     MR_CO_TRY_VOID(fits(writer.path, value));
     std::vector<metadata::Operation> operations;
@@ -73,12 +74,20 @@ Task<Result<bool>> StreamStore::put_writer(StreamName name, StoredWriter writer)
                                                             std::to_string(metadata::kMaxChildren) +
                                                             " writers that note their time, which is the limit"};
     }
+    if (ticket != 0) {
+        // An earlier list of this stream may have had the writer.
+        if (!others || proto::is_after(others->changed.number(), ticket))
+            co_return proto::outdated_ticket(Fate::kNotApplied);
+        operations.emplace_back(metadata::Check{list.node, others->version});
+    }
     operations.emplace_back(metadata::Create{writer.path, std::move(value)});
     co_return won_race(co_await change(std::move(operations)));
 }
 
 Task<Result<bool>> StreamStore::remove_writer(StoredWriter writer) {
-    std::vector<metadata::Operation> operations{metadata::Remove{writer.path, writer.version.value()}};
+    // The write to the list dates the removal, so that a late note cannot bring the writer back.
+    std::vector<metadata::Operation> operations{metadata::Remove{writer.path, writer.version.value()},
+                                                metadata::Set{writer.path.substr(0, writer.path.rfind('/')), ""}};
     co_return won_race(co_await change(std::move(operations), Purpose::kMakesRoom));
 }
 

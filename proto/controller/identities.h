@@ -51,7 +51,7 @@ struct OwnIdentity {
 inline constexpr auto kCallsWithOwnIdentity = std::to_array<OwnIdentity>({
     {"updateReaderGroup", "the group's id and generation"},
     {"updateSubscriberStreamCut", "the group's id and generation; a cut never goes back"},
-    {"noteTimestampFromWriter", "the ids of the stream's segments; a time never goes back"},
+    {"noteTimestampFromWriter", "the ids of the stream's segments; a time never goes back; a ticket to add a writer"},
     {"commitBookmark", "the bookmark's version"},
     {"recoverBookmarks", "the group's id and generation, and the numbers of its readers"},
     {"createTransaction", "the new id: nobody uses a second transaction, and its lease ends it"},

@@ -15,6 +15,7 @@
 #include "controller/segments/wire_segments.h"
 #include "proto/controller/controller.pb.h"
 #include "proto/controller/methods.h"
+#include "proto/controller/ticket.h"
 #include "proto/records/topic_calls.pb.h"
 #include "server/frontend/kafka_groups.h"
 #include "tests/sim/scoped_mutant.h"
@@ -207,6 +208,39 @@ TEST_F(LateRequest, ANoteOfTimeSparesTheNextStream) {
     (void)succeed([&] { return client::table::delete_scope_recursive(controller_, "s"); });
     create();
     EXPECT_EQ(result(), api::TimestampResponse::INVALID_POSITION);
+}
+
+TEST_F(LateRequest, ANoteOfTimeBringsNoRemovedWriterBack) {
+    namespace api = io::pravega::controller::stream::api::grpc::v1;
+    api::TimestampFromWriter note;
+    note.set_writer("w");
+    note.set_timestamp(5);
+    note.mutable_position()->mutable_streaminfo()->set_scope("s");
+    note.mutable_position()->mutable_streaminfo()->set_stream("x");
+    (*note.mutable_position()->mutable_cut())[0] = 0;
+    const auto take_ticket = [&] { return call(std::string{proto::kTicketMethod}, api::ScopeInfo{}).value(); };
+    const auto is_taken = [&](const std::string& ticket) {
+        const std::string method = proto::controller_method("noteTimestampFromWriter");
+        return rig_.world().run([&] { return controller_.call(method, note.SerializeAsString() + ticket); }).ok();
+    };
+    const auto remove = [&] {
+        api::RemoveWriterRequest request;
+        request.set_writer("w");
+        *request.mutable_stream() = note.position().streaminfo();
+        api::RemoveWriterResponse reply;
+        EXPECT_TRUE(reply.ParseFromString(call(proto::controller_method("removeWriter"), request).value()));
+        return reply.result();
+    };
+    // The first try creates the stream's list of writers, which outdates its own ticket.
+    EXPECT_FALSE(is_taken(take_ticket()));
+    const std::string ticket = take_ticket();
+    ASSERT_TRUE(is_taken(ticket));
+    EXPECT_EQ(remove(), api::RemoveWriterResponse::SUCCESS);
+    for (int second = 0; second < 60; ++second) {
+        ASSERT_FALSE(is_taken(ticket)) << second;
+        rig_.world().run_for(std::chrono::seconds{1});
+    }
+    EXPECT_EQ(remove(), api::RemoveWriterResponse::UNKNOWN_WRITER);
 }
 
 TEST_F(LateRequest, AScopeTakesItsGroupsAlong) {
