@@ -361,6 +361,14 @@ TEST_F(Mirror, CopiesGroupsAndBookmarksIntoAnotherScope) {
     world.run_for(5s);
     EXPECT_EQ(copied().streams.at(0).position, *Position::parse("other/t:0.0@36"));
 
+    EXPECT_FALSE(copied().marked);
+    update(user.from, kGroup, {SetDistance{"#marked", 30'000}});
+    world.run_for(5s);
+    EXPECT_TRUE(copied().marked) << "after a failover, any reader could take events from the program's output";
+    update(user.from, kGroup, {RemoveReader{"#marked"}});
+    world.run_for(5s);
+    EXPECT_FALSE(copied().marked);
+
     // A slower instance stores an older position.
     const client::group::Segment other{segment.id, {"other", "t"}};
     update(user.to, copy, {AddReader{"x"}, Acquire{"x", other}, Release{"x", other, 18}, RemoveReader{"x"}});

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "client/group/bookmarking.h"
 #include "client/group/calls.h"
 #include "client/group/codec.h"
 #include "client/group/replica.h"
@@ -179,6 +180,9 @@ Task<Result<std::optional<Positions::Position>>> Positions::read_group(Owner gro
     kept.future = state.future;
     kept.unassigned = state.active();
     kept.ends = state.ends;
+    groups::Updates marks;
+    groups::keep_mark(state, marks);
+    for (const groups::Update& mark : marks) MR_CO_TRY_VOID(groups::apply_update(kept, mark));
     Cuts& committed = committed_[{std::string{as_text(state.config.id)}, state.config.generation}];
     for (const auto& [stream, from] : state.config.from) position.cuts[stream];
     for (auto& [segment, offset] : kept.unassigned) {
@@ -272,11 +276,11 @@ Task<Result<void>> Positions::store_group(Owner group, groups::State state) {
             ++config.generation;
         }
         if (present && present->config.generation == config.generation && present->unassigned == state.unassigned &&
-            present->future == state.future) {
+            present->future == state.future && groups::is_marked(*present) == groups::is_marked(state)) {
             co_return true;
         }
-        // first_state() explains the choice.
-        Bytes snapshot = state.future.empty()
+        // first_state() explains the choice. A Start cannot hold a mark either.
+        Bytes snapshot = state.future.empty() && !groups::is_marked(state)
                              ? groups::encode_update(groups::Start{config, state.unassigned, state.ranges, state.ends})
                              : groups::encode_update(state);
         if (present) co_return co_await log.compact(std::move(snapshot));
