@@ -47,6 +47,7 @@ void add_work_command(CLI::App& root, CommandLine& line) {
         "RECORD_KEY,\n"
         "RECORD_TOPIC, RECORD_PARTITION, RECORD_OFFSET, RECORD_DELIVERIES and RECORD_FIELDS (JSON with the headers).\n"
         "Status 0 accepts the record, 65 rejects it, and any other releases it for another try.\n"
+        "A failure counts towards the limit of deliveries only once the program has succeeded, and never with 75.\n"
         "If the program cannot start, or ends with 126 or 127, the command stops, and the record stays.\n"
         "After Ctrl-C or SIGTERM, the running programs finish.\n"
         "Examples:\n"

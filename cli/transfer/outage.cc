@@ -21,17 +21,25 @@ void Outage::note_success() {
     if (failures_ <= kChanceFailuresMax) {
         for (const std::string& record : failed_) suspects_.put(record, true, 1);
     }
+    has_succeeded_ = true;
     failures_ = 0;
     failed_.clear();
     began_.reset();
 }
 
-std::optional<Outage::Time> Outage::note_failure(const std::string& record, Time now) {
-    if (suspects_.find(record) == nullptr) {
+std::optional<Outage::Time> Outage::note_failure(const std::string& record, Stake stake, Time now, bool is_temporary) {
+    const bool is_suspect = suspects_.find(record) != nullptr;
+    const bool has_failed = is_suspect || failed_.contains(record);
+    if (!is_suspect) {
         ++failures_;
         if (failed_.size() < kFailedRecordsMax) failed_.insert(record);
     }
-    if (failed_.size() < 2) return std::nullopt;
+    if (failed_.size() < 2 && (stake == Stake::kNone || (has_succeeded_ && !is_temporary))) {
+        if (has_failed || stake != Stake::kLastDelivery) return std::nullopt;
+        // This may be the first failure of an outage, so other records get one turn before the record dies.
+        suspects_.put(record, true, 1);
+        return kOutagePaceMax;
+    }
     began_ = began_.value_or(now);
     // A queue gives out its oldest records first. So those that have failed must pause long enough to leave turns to
     // the later ones, which may well succeed.
@@ -40,7 +48,7 @@ std::optional<Outage::Time> Outage::note_failure(const std::string& record, Time
 }
 
 Outage::Time Outage::pace() const {
-    if (!began_) return Time{0};
+    if (failed_.size() < 2) return Time{0};
     return std::min<Time>(kFirstOutagePace * (1 << std::min<std::size_t>(failures_, 10)), kOutagePaceMax);
 }
 

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <csignal>
 #include <utility>
 
 #include "cli/transfer/outage.h"
@@ -21,7 +22,8 @@
 namespace millrace::cli {
 namespace {
 
-constexpr int kRejectStatus = 65;  // EX_DATAERR
+constexpr int kRejectStatus = 65;     // EX_DATAERR
+constexpr int kTemporaryStatus = 75;  // EX_TEMPFAIL
 // A shell ends with these.
 constexpr int kNotExecutableStatus = 126;
 constexpr int kNotFoundStatus = 127;
@@ -32,6 +34,7 @@ constexpr std::chrono::seconds kTakeWait{3};
 // With --until-idle, the command ends sooner than an interruption would end a take.
 constexpr std::chrono::milliseconds kIdleCheckEvery{400};
 constexpr std::chrono::milliseconds kProgramCheckEvery{50};
+constexpr std::chrono::seconds kStopSignalLag{1};
 constexpr std::chrono::seconds kTroubleRemarkEvery{10};
 constexpr std::chrono::milliseconds kSuperviseEvery{100};
 constexpr std::chrono::seconds kLossCheckEvery{10};
@@ -55,6 +58,10 @@ Child::Variables variables_of(const QueueRecord& record) {
 
 std::string place_of(const QueueRecord& record) {
     return "offset " + std::to_string(record.offset) + " of " + record.topic + "-" + std::to_string(record.partition);
+}
+
+bool is_last_delivery(const QueueRecord& record) {
+    return record.delivery_limit > 0 && record.deliveries >= record.delivery_limit;
 }
 
 // Each worker calls work() on a thread of its own, and one more thread calls supervise().
@@ -81,7 +88,7 @@ public:
         using enum QueueWatch::Progress;
         for (Time looked_at = now() - kLossCheckEvery; !ends(); rest(kSuperviseEvery)) {
             const bool is_quiet = options_.until_idle && busy_ == 0;
-            if (is_quiet && has_given_up()) return end_with("several records keep failing, and none succeeds");
+            if (is_quiet && has_given_up()) return end_with("records keep failing, and none succeeds");
             const bool is_idle = is_quiet && now() - active_at_.load() >= *options_.until_idle;
             if (now() - looked_at < (is_idle ? Time{kIdleCheckEvery} : Time{kLossCheckEvery})) continue;
             const QueueWatch::Progress progress = watch_.look();
@@ -195,16 +202,33 @@ private:
                                                          (status == kNotFoundStatus ? "find" : "run") + " a command"};
     }
 
-    // Returns the record's pause if the failure is part of an outage.
+    // Returns the record's pause if it is not to blame for a failure.
     std::optional<Time> note_status(const QueueRecord& record, int status) {
+        using enum Outage::Stake;
+        if (status == kRejectStatus) return std::nullopt;
+        // A service manager may have sent its stop signal to the program too, and the program may have been faster.
+        const Time until = now() + (status == 128 + SIGTERM || status == 128 + SIGINT ? kStopSignalLag : Time{0});
+        while (!stop_requested() && now() < until) rest(kProgramCheckEvery);
+        if (status != 0 && stop_requested()) return Time{0};
         const MutexLock lock{mutex_};
-        const bool was_on = outage_.is_on();
+        const bool was_slow = outage_.pace() > Time{0};
         std::optional<Time> pause;
-        if (status == 0) outage_.note_success();
-        if (status != 0 && status != kRejectStatus) pause = outage_.note_failure(place_of(record), now());
-        if (was_on != outage_.is_on()) {
-            remark(line_, was_on ? "a record has succeeded; back at full speed"
-                                 : "several records fail, and none succeeds; slowing down");
+        if (status == 0) {
+            outage_.note_success();
+        } else {
+            const Outage::Stake stake = record.delivery_limit == 0 ? kNone
+                                        : is_last_delivery(record) ? kLastDelivery
+                                                                   : kDelivery;
+            pause = outage_.note_failure(place_of(record), stake, now(), status == kTemporaryStatus);
+        }
+        if (was_slow != (outage_.pace() > Time{0})) {
+            remark(line_, was_slow ? "a record has succeeded; back at full speed"
+                                   : "several records fail, and none succeeds; slowing down");
+        }
+        if (pause && !outage_.has_succeeded() && !std::exchange(has_explained_, true)) {
+            remark(line_,
+                   "the program has not succeeded yet, so its failures count against no record. To give up a bad "
+                   "record, let it exit with status 65");
         }
         return pause;
     }
@@ -231,12 +255,10 @@ private:
         const bool is_settled =
             settle(record, verdict, std::max<Time>(record.lock, *line_.client.timeout), pause.value_or(Time{0}));
         if (!ran) return Error{ran.error().code(), ran.error().detail() + "; its record stays in the queue"};
-        const bool has_limit = record.delivery_limit > 0;
         // A record that fails without end must not prevent the idle time.
-        if (verdict != kRelease || has_limit || record.deliveries == 1) active_at_ = now();
+        if (verdict != kRelease || record.delivery_limit > 0 || record.deliveries == 1) active_at_ = now();
         if (verdict == kAccept && is_settled) return ok();
-        const bool dies =
-            verdict == kReject || (verdict == kRelease && has_limit && record.deliveries >= record.delivery_limit);
+        const bool dies = verdict == kReject || (verdict == kRelease && is_last_delivery(record));
         if (dies && is_settled) watch_.note_death();
         remark(line_, place_of(record) + ", delivery " + std::to_string(record.deliveries) + ": " +
                           (is_omitted ? "a queue cannot carry its value of over 8 MiB"
@@ -257,6 +279,7 @@ private:
     Mutex asking_;
     Mutex mutex_;
     Outage outage_ MR_GUARDED_BY(mutex_);
+    bool has_explained_ MR_GUARDED_BY(mutex_) = false;
     std::atomic<bool> ends_ = false;
     std::atomic<int> busy_ = 0;
     std::atomic<Time> active_at_ = now();

@@ -178,11 +178,11 @@ class CommandTest(WorkersCase):
         self.start(*LONG_LOCKS, "--set", "share.delivery.count.limit=2", partitions=3)
         key = "$(touch>x);'`"
         work = self.work('read -r _ code; echo "$RECORD_KEY $code $RECORD_DELIVERIES $# $1"; exit $code', "[a,b]", "")
-        self.write(f"{key} 1", f"{key} 65", f"{key} 0")
+        self.write(f"{key} 0", f"{key} 1", f"{key} 65", f"{key} 0")
         self.wait_for_queue("g_1", waiting=0, locked=0, dead=2)
         work.process.terminate()
         work.finish()
-        tries = [f"{key} {each} 2 [a,b]" for each in ("1 1", "1 2", "65 1", "0 1")]
+        tries = [f"{key} {each} 2 [a,b]" for each in ("0 1", "1 1", "1 2", "65 1", "0 1")]
         self.assertEqual(work.out.read_text().splitlines(), tries)
         self.assertIn("status 65; rejected", work.err.read_text())
         self.assertEqual(self.cli("read", "kafka/failed").decode(), f"{key} 1\n{key} 65\n")
@@ -238,7 +238,7 @@ class CommandTest(WorkersCase):
             work, child = child_of("wait")
             wait_for(lambda w=work, n=number: w.process.send_signal(n) or w.process.poll(), "the worker's end")
             wait_for(lambda c=child: not c.exists(), f"the child's end after {number.name}")
-        work, child = child_of("[ $RECORD_DELIVERIES = 2 ]")
+        work, child = child_of("! mkdir tried")
         self.wait_for_queue("g_1", waiting=0, locked=0, dead=0)
         wait_for(lambda: not child.exists(), "the child's end after a failure")
         wait_for(lambda: not Path(f"/proc/{work.events()[1]['pid']}/cwd").exists(), "the child's end after a success")
@@ -274,9 +274,9 @@ class CommandTest(WorkersCase):
     def test_an_idle_worker_awaits_the_next_try(self) -> None:
         self.start()
         self.cli("group", "update", "kafka/g_1", "--set", "millrace.share.retry.ms=1000")
-        self.write("a")
-        script = "echo $RECORD_DELIVERIES; [ $RECORD_DELIVERIES = 2 ]"
-        self.assertEqual(self.cli("work", "kafka/g_1", "--until-idle", 0, "--", "sh", "-c", script), b"1\n2\n")
+        self.write("a", "a")
+        script = "echo $RECORD_DELIVERIES; [ $RECORD_OFFSET$RECORD_DELIVERIES != 11 ]"
+        self.assertEqual(self.cli("work", "kafka/g_1", "--until-idle", 0, "--", "sh", "-c", script), b"1\n1\n2\n")
 
     def test_no_program_gets_an_omitted_value_and_the_log_names_the_drop(self) -> None:
         self.start()

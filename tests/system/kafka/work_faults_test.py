@@ -56,6 +56,35 @@ class WorkTest(FaultsCase):
         Path(self.path("up")).touch()
         self.wait_for_queue("g_1", waiting=0, locked=0, dead=0)
 
+    def test_a_lone_key_pays_neither_for_a_broken_program_nor_for_a_temporary_failure(self) -> None:
+        self.start(*ONE_DELIVERY)
+        self.write("a good", "a good", "a bad", "a good")
+        for script, waiting in (("if true then", 4), ("[ $RECORD_OFFSET = 0 ] || exit 75", 3)):
+            work = self.work(script)
+            work.wait_for(lambda w=work: w.err.read_text().count("does not count") >= 3, "three tries")
+            work.process.terminate()
+            work.finish()
+            self.wait_for_queue("g_1", waiting=waiting, locked=0, dead=0)
+        self.done(self.drain("grep -q good"))
+        self.assertEqual(self.cli("read", "kafka/failed"), b"a bad\n")
+
+    def test_the_first_record_of_an_outage_outlives_its_only_delivery(self) -> None:
+        self.start(*ONE_DELIVERY)
+        self.write("first")
+        work = self.work("[ ! -e down ]")
+        self.wait_for_queue("g_1", waiting=0, locked=0)
+        Path(self.path("down")).touch()
+        self.write(*keys(3))
+        work.wait_for(lambda: "slowing down" in work.err.read_text(), "the outage")
+        Path(self.path("down")).unlink()
+        self.wait_for_queue("g_1", waiting=0, locked=0, dead=0)
+
+    def test_a_stop_signal_that_also_ends_the_program_costs_no_delivery(self) -> None:
+        self.start()
+        self.write("a", "a")
+        self.done(self.drain("[ $RECORD_OFFSET = 0 ] || { kill $PPID; kill $$; }"))
+        self.assertEqual(self.take()[0]["deliveries"], 1)
+
     @tiers.night
     def test_an_outage_ends_an_idle_worker_with_an_error(self) -> None:
         self.start()
@@ -79,9 +108,10 @@ class WorkTest(FaultsCase):
         self.start()
         self.create_queue("bare", *ONE_DELIVERY)
         line = {"key": "a", "headers": [{"name": "h", "value": "v"}], "text": "job"}
+        self.write("good")
         self.cli("write", "kafka/jobs", "--framing", "json", stdin=json.dumps(line).encode())
         self.done(self.drain("true"))
-        failed = self.drain(f'echo "$RECORD_FIELDS" > {self.path("first")}; false', group="bare")
+        failed = self.drain(f'echo "$RECORD_FIELDS" > {self.path("first")}; grep -q good', group="bare")
         self.refused(failed, 1, "its last delivery, so the record is dead", "dropped 1 record without a verdict")
         self.done(self.drain("false", group="bare"))
         for count in (1, 0):
