@@ -10,7 +10,8 @@ millrace_library(client
     group/group_history.cc group/group_manager.cc group/group_reader.cc group/inbox.cc group/leases.cc
     group/lost_streams.cc group/member.cc group/plan.cc group/replay_limits.cc group/replica.cc group/state.cc
     group/time_windows.cc group/versioned.cc keyed/slot_format.cc keyed/state_table.cc keyed/state_worker.cc
-    keyed/worker_core.cc queue/queue_calls.cc reader/beyond_head.cc reader/consumer.cc reader/event_reader.cc
+    keyed/worker_core.cc queue/queue_calls.cc queue/verdicts.cc
+    reader/beyond_head.cc reader/consumer.cc reader/event_reader.cc
     reader/handover.cc reader/position.cc reader/reader_core.cc reader/run_cutter.cc reader/segment_fetcher.cc
     reader/segment_graph.cc schemas/schema_calls.cc segment/append_connection.cc segment/append_pool.cc
     segment/locations.cc segment/request_connection.cc segment/retry.cc segment/segment_link.cc

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "client/bridge/home_object.h"
+#include "client/queue/verdicts.h"
 #include "client/reader/run_cutter.h"
 #include "common/wire/records.h"
 #include "proto/controller/queue_calls.h"
@@ -47,15 +48,23 @@ Task<Result<QueueReply>> call_queue(ClientCore& client, const GroupName& group, 
     co_return reply;
 }
 
-void add_settlement(QueueRequest& request, const Queue::Settlement& settlement) {
-    using enum Queue::Verdict;
-    QueueRequest::Item& item = *request.add_items();
-    item.set_receipt(settlement.receipt);
-    item.set_verdict(static_cast<std::int32_t>(settlement.verdict == kReturn ? kRelease : settlement.verdict));
-    if (settlement.verdict != kReturn) return;
-    item.set_is_uncounted(true);
-    item.set_pause_ms(static_cast<std::uint32_t>(
-        std::clamp<std::chrono::milliseconds>(settlement.pause, {}, proto::kQueuePauseMax).count()));
+Task<Result<void>> settle_verdicts(ClientCore& client, const GroupName& group, Verdicts& verdicts,
+                                   std::chrono::nanoseconds timeout) {
+    Clock& clock = client.runtime.clock;
+    const MonotonicTime until = clock.now() + timeout;
+    for (bool is_first = true;; is_first = false) {
+        QueueRequest request;
+        request.set_action(QueueRequest::SETTLE);
+        verdicts.add_to(request);
+        const auto reply =
+            co_await call_queue(client, group, std::move(request), CallTimeouts{until - clock.now(), {}});
+        // An error would hide the outcomes that are known.
+        if (!reply) co_return is_first ? reply.error() : ok();
+        if (!verdicts.note(*reply)) co_return malformed_queue_reply();
+        if (verdicts.has_untried()) continue;
+        if (!verdicts.has_unknown() || clock.now() + 2 * kSettlePause >= until) co_return ok();
+        co_await sleep_for(clock, kSettlePause);
+    }
 }
 
 Task<Result<void>> complete_frame(ClientCore& client, const GroupName& group, QueueReply::Record& record) {
@@ -73,20 +82,26 @@ Task<Result<void>> complete_frame(ClientCore& client, const GroupName& group, Qu
     co_return ok();
 }
 
-bool is_whole_frame(const std::string& frame) {
-    const auto head = wire::parse_record_head(as_bytes(frame));
-    return head && head->size + head->value_bytes.value_or(0) == frame.size();
+bool has_whole_frames(const QueueReply::Record& run) {
+    ByteView rest = as_bytes(run.frame());
+    for (std::uint64_t count = 0; count <= run.following(); ++count) {
+        const auto head = wire::parse_record_head(rest);
+        if (!head || head->size + head->value_bytes.value_or(0) > rest.size()) return false;
+        rest = rest.subspan(head->size + head->value_bytes.value_or(0));
+    }
+    return rest.empty();
 }
 
 // One attempt, which does not wait.
-Task<Result<QueueReply>> lock_records(ClientCore& client, const GroupName& group, int limit,
-                                      std::vector<Queue::Settlement> settlements) {
+Task<Result<QueueReply>> lock_records(ClientCore& client, const GroupName& group, const QueueTake& take) {
     QueueRequest request;
     request.set_action(QueueRequest::TAKE);
-    request.set_limit(static_cast<std::uint32_t>(limit));
+    request.set_limit(static_cast<std::uint32_t>(take.limit));
+    request.set_takes_runs(take.takes_runs);
     const std::uint64_t holder = client.runtime.random.between(1, UINT64_MAX);
     request.set_holder(holder);
-    for (const Queue::Settlement& one : settlements) add_settlement(request, one);
+    Verdicts verdicts{take.settlements};
+    verdicts.add_to(request);
     bool is_repeated = false;
     Result<QueueReply> taken = co_await call_queue(client, group, std::move(request), std::nullopt, &is_repeated);
     if (is_repeated) {
@@ -102,16 +117,19 @@ Task<Result<QueueReply>> lock_records(ClientCore& client, const GroupName& group
     for (QueueReply::Record& one : *taken->mutable_records()) {
         Result<void> whole = ok();
         if (one.frame().size() < one.size()) whole = co_await complete_frame(client, group, one);
-        if (whole && is_whole_frame(one.frame())) continue;
+        if (whole && has_whole_frames(one)) continue;
         co_await return_to_group(client, group, *taken);
         co_return whole ? malformed_queue_reply() : whole.error();
     }
-    if (taken->outcomes_size() == std::ssize(settlements)) co_return taken;
-    // An older node only takes.
-    const auto outcomes = co_await settle_in_group(client, group, settlements, kQueueReplyLimit);
-    taken->clear_outcomes();
-    for (std::size_t i = 0; i < settlements.size(); ++i)
-        taken->add_outcomes(outcomes ? static_cast<QueueReply::Outcome>((*outcomes)[i]) : QueueReply::UNKNOWN);
+    // An older node only takes, or passes the verdicts on to any owner. The new locks run while they are sent again.
+    (void)verdicts.note(*taken);
+    if (verdicts.has_unknown()) {
+        const std::chrono::milliseconds time{taken->lock_ms() / 4};
+        (void)co_await settle_verdicts(client, group, verdicts, taken->records().empty() ? kQueueReplyLimit : time);
+    }
+    taken->mutable_outcomes()->Resize(static_cast<int>(take.settlements.size()), 0);
+    std::ranges::transform(verdicts.outcomes(), taken->mutable_outcomes()->begin(),
+                           [](Queue::Outcome outcome) { return static_cast<int>(outcome); });
     co_return taken;
 }
 
@@ -119,20 +137,26 @@ Task<Result<QueueReply>> lock_records(ClientCore& client, const GroupName& group
 Queue::Round to_round(QueueReply whole) {
     const auto reply = std::make_shared<QueueReply>(std::move(whole));
     Queue::Round round;
-    for (const int outcome : reply->outcomes())
-        round.outcomes.push_back(static_cast<Queue::Outcome>(QueueReply::Outcome_IsValid(outcome) ? outcome : 0));
-    round.records.reserve(static_cast<std::size_t>(reply->records_size()));
-    for (QueueReply::Record& one : *reply->mutable_records()) {
-        QueueRecord& record = round.records.emplace_back(QueueRecord{{},
-                                                                     std::move(*one.mutable_topic()),
-                                                                     one.partition(),
-                                                                     one.offset(),
-                                                                     one.deliveries(),
-                                                                     std::chrono::milliseconds{reply->lock_ms()},
-                                                                     std::move(*one.mutable_receipt()),
-                                                                     reply->delivery_limit()});
-        const ByteView frame = as_bytes(one.frame());
-        record.event.payload = Bytes{reply, frame.subspan(fill_from_head(frame, record.event))};
+    round.outcomes.resize(static_cast<std::size_t>(reply->outcomes_size()));
+    std::ranges::transform(reply->outcomes(), round.outcomes.begin(),
+                           [](int outcome) { return static_cast<Queue::Outcome>(outcome); });
+    std::size_t count = 0;
+    for (const QueueReply::Record& run : reply->records()) count += run.following() + 1;
+    round.records.reserve(count);
+    for (QueueReply::Record& run : *reply->mutable_records()) {
+        const Bytes frames{reply, as_bytes(run.frame())};
+        std::int64_t offset = run.offset();
+        for (std::size_t at = 0; at < frames.size(); advance_receipt(*run.mutable_receipt())) {
+            QueueRecord& record = round.records.emplace_back();
+            at += take_frame(frames, at, record.event);
+            record.topic = run.topic();
+            record.partition = run.partition();
+            record.offset = offset++;
+            record.deliveries = run.deliveries();
+            record.lock = std::chrono::milliseconds{reply->lock_ms()};
+            record.receipt = run.receipt();
+            record.delivery_limit = reply->delivery_limit();
+        }
     }
     return round;
 }
@@ -185,7 +209,7 @@ private:
         std::atomic<std::uint64_t> noticed = 0;
     };
 
-    QueueTake plan(int limit, std::chrono::milliseconds wait, std::vector<Settlement> settlements) const {
+    QueueTake plan(int limit, std::chrono::milliseconds wait, std::span<const Settlement> settlements) const {
         const auto goes_on = [&gate = client_.gate, interrupts = interrupts_,
                               before = interrupts_->noticed.load()](bool takes) -> Task<Result<bool>> {
             if (takes) co_return true;
@@ -193,7 +217,7 @@ private:
             if (count != before) interrupts->noticed = count;
             co_return count == before && !gate.closed();
         };
-        return {limit, std::clamp(wait, {}, kQueueTimeMax), std::move(settlements), goes_on};
+        return {limit, std::clamp(wait, {}, kQueueTimeMax), settlements, goes_on, true};
     }
 
     ClientCore& client_;
@@ -214,8 +238,8 @@ Task<Result<QueueReply>> take_from_group(ClientCore& client, GroupName group, Qu
             if (!goes_on) co_return taken;
         }
         if (takes) {
-            MR_CO_TRY(QueueReply next,
-                      co_await lock_records(client, group, take.limit, std::exchange(take.settlements, {})));
+            MR_CO_TRY(QueueReply next, co_await lock_records(client, group, take));
+            take.settlements = {};
             if (!taken.outcomes().empty()) next.mutable_outcomes()->Swap(taken.mutable_outcomes());
             taken = std::move(next);
             if (!taken.records().empty()) co_return taken;
@@ -238,43 +262,32 @@ Task<Result<QueueReply>> take_from_group(ClientCore& client, GroupName group, Qu
 
 Task<void> return_to_group(ClientCore& client, GroupName group, const QueueReply& taken) {
     std::vector<Queue::Settlement> returns;
-    for (const QueueReply::Record& one : taken.records()) returns.push_back({one.receipt(), Queue::Verdict::kReturn});
-    (void)co_await settle_in_group(client, std::move(group), std::move(returns), kReturnLimit);
+    for (const QueueReply::Record& run : taken.records()) {
+        std::string receipt = run.receipt();
+        for (std::uint32_t step = 0; step <= std::min<std::uint32_t>(run.following(), proto::kQueueRecordsMax);
+             ++step) {
+            returns.push_back({receipt, Queue::Verdict::kReturn});
+            advance_receipt(receipt);
+        }
+    }
+    (void)co_await settle_in_group(client, std::move(group), returns, kReturnLimit);
 }
 
 Task<Result<std::vector<Queue::Outcome>>> settle_in_group(ClientCore& client, GroupName group,
-                                                          std::vector<Queue::Settlement> settlements,
+                                                          std::span<const Queue::Settlement> settlements,
                                                           std::chrono::nanoseconds timeout) {
-    using Outcome = Queue::Outcome;
-    Clock& clock = client.runtime.clock;
-    const MonotonicTime until = clock.now() + timeout;
-    std::vector<Outcome> outcomes(settlements.size(), Outcome::kUnknown);
-    for (bool is_first = true;; is_first = false) {
-        QueueRequest request;
-        request.set_action(QueueRequest::SETTLE);
-        for (std::size_t i = 0; i < settlements.size(); ++i) {
-            if (outcomes[i] == Outcome::kUnknown) add_settlement(request, settlements[i]);
-        }
-        const int count = request.items_size();
-        const auto reply =
-            co_await call_queue(client, group, std::move(request), CallTimeouts{until - clock.now(), {}});
-        // An error would hide the outcomes that are known.
-        if (!reply && !is_first) break;
-        if (!reply) co_return reply.error();
-        if (reply->outcomes_size() != count) co_return malformed_queue_reply();
-        for (int next = 0; Outcome & outcome : outcomes) {
-            if (outcome == Outcome::kUnknown) outcome = static_cast<Outcome>(reply->outcomes(next++));
-            if (outcome > Outcome::kLost) co_return malformed_queue_reply();
-        }
-        if (std::ranges::count(outcomes, Outcome::kUnknown) == 0 || clock.now() + 2 * kSettlePause >= until) break;
-        co_await sleep_for(clock, kSettlePause);
-    }
-    co_return outcomes;
+    Verdicts verdicts{settlements};
+    MR_CO_TRY_VOID(co_await settle_verdicts(client, group, verdicts, timeout));
+    co_return verdicts.outcomes();
+}
+
+std::unique_ptr<Queue> make_queue(ClientCore& client, GroupName group) {
+    return std::make_unique<QueueFace>(client, std::move(group));
 }
 
 Result<std::unique_ptr<Queue>> open_queue(ClientCore& client, const GroupName& group) {
     MR_TRY_VOID(block_on<QueueReply>(client.home, [&] { return call_queue(client, group, {}); }));
-    return std::unique_ptr<Queue>{std::make_unique<QueueFace>(client, group)};
+    return make_queue(client, group);
 }
 
 }  // namespace millrace::client

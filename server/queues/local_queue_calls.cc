@@ -16,6 +16,8 @@ namespace {
 
 // Frames take up to four times the room of a batch, and must fit into a reply beside one piece.
 constexpr std::size_t kWorkBytesMax = 256 * 1024;
+// This holds 2,000 small records, and its frames still fit into one piece.
+constexpr std::size_t kWorkInRunsBytesMax = 384 * 1024;
 constexpr std::size_t kWorkPieceBytes = rpc::kMaxMessageBytes / 2;
 constexpr std::chrono::seconds kLargeWorkKept{10};
 constexpr std::chrono::seconds kWorkSearchLimit{2};
@@ -26,34 +28,40 @@ std::string work_trouble(const QueueName& name, const Failure& failure) {
            " does not serve its queue now" + (failure.message.empty() ? "" : ": " + failure.message);
 }
 
-std::size_t add_records(const QueueName& name, Holder holder, const groups::Window::Slots& slots,
-                        records::QueueReply& reply) {
+void append_frame(Record record, ByteBuffer& head, std::string& out) {
     const auto text = [](std::optional<ByteView> bytes) { return bytes ? as_text(*bytes) : wire::NullableText{}; };
+    head.clear();
+    wire::RecordHeadWriter writer{head, record.timestamp, text(record.key)};
+    while (const auto header = take_header(record.headers)) writer.add({header->key, text(header->value)});
+    writer.finish(record.value ? std::optional{record.value->size()} : std::nullopt);
+    out.append(as_text(head)).append(text(record.value).value_or(""));
+}
+
+std::size_t add_records(const QueueName& name, Holder holder, const groups::Window::Slots& slots, bool as_runs,
+                        records::QueueReply& reply) {
     const std::string before_offset = "1:" + name.topic->name + ":" + std::to_string(name.index) + ":";
     const std::string after_offset = ":" + hex_digits(holder, 16);
-    const auto assign = [](std::string& out, std::initializer_list<std::string_view> parts) {
-        std::size_t size = 0;
-        for (const std::string_view part : parts) size += part.size();
-        out.reserve(size);
-        for (const std::string_view part : parts) out.append(part);
-    };
     std::size_t bytes = 0;
     ByteBuffer head;
-    reply.mutable_records()->Reserve(static_cast<int>(slots.size()));
-    for (const groups::Window::Slot* const slot : slots) {
-        Record record = slot->record();
-        head.clear();
-        wire::RecordHeadWriter writer{head, record.timestamp, text(record.key)};
-        while (const auto header = take_header(record.headers)) writer.add({header->key, text(header->value)});
-        writer.finish(record.value ? std::optional{record.value->size()} : std::nullopt);
-        records::QueueReply::Record& one = *reply.add_records();
-        one.set_topic(name.topic->name);
-        one.set_partition(name.index);
-        one.set_offset(slot->offset);
-        assign(*one.mutable_receipt(), {before_offset, std::to_string(slot->offset), after_offset});
-        assign(*one.mutable_frame(), {as_text(head), text(record.value).value_or("")});
-        one.set_size(one.frame().size());
-        bytes += one.size();
+    for (auto next = slots.begin(); next != slots.end();) {
+        const auto first = next++;
+        std::size_t room = (*first)->size + wire::kRecordFixedBytes;
+        for (; as_runs && next != slots.end() && (*next)->offset == (*first)->offset + (next - first) &&
+               (*next)->deliveries == (*first)->deliveries;
+             ++next)
+            room += (*next)->size + wire::kRecordFixedBytes;
+        records::QueueReply::Record& run = *reply.add_records();
+        run.set_topic(name.topic->name);
+        run.set_partition(name.index);
+        run.set_offset((*first)->offset);
+        run.set_following(static_cast<std::uint32_t>(next - first - 1));
+        run.mutable_receipt()->append(before_offset).append(std::to_string(run.offset())).append(after_offset);
+        std::string& frames = *run.mutable_frame();
+        frames.reserve(room);
+        for (const groups::Window::Slot* const slot : std::span{first, next})
+            append_frame(slot->record(), head, frames);
+        run.set_size(frames.size());
+        bytes += frames.size();
     }
     return bytes;
 }
@@ -192,10 +200,10 @@ Task<Taken> LocalQueueCalls::take_on_loop(Subrequest& subrequest, const LoopQueu
         const std::optional<QueueName> name = own.ready->next(*own.loop);
         if (!name) break;
         const auto encode = [&](const groups::Window::Slots& slots, std::size_t) {
-            return add_records(*name, holder, slots, reply);
+            return add_records(*name, holder, slots, request.takes_runs(), reply);
         };
-        Taken taken =
-            co_await take_from_queue(service_, subrequest, *name, holder, request.limit(), kWorkBytesMax, encode);
+        const std::size_t bytes_max = request.takes_runs() ? kWorkInRunsBytesMax : kWorkBytesMax;
+        Taken taken = co_await take_from_queue(service_, subrequest, *name, holder, request.limit(), bytes_max, encode);
         if (taken.failure) {
             reply.clear_records();
             reply.set_trouble(work_trouble(*name, taken.failure));
@@ -253,9 +261,9 @@ Task<void> LocalQueueCalls::settle(const Request& request, Reply& reply, const L
         Part& part = is_new ? parts.emplace_back(receipt) : parts[place->second];
         part.items.push_back(reply.outcomes_size());
         const auto kind = static_cast<Settlement::Kind>(item.verdict());
-        part.settlements.push_back({receipt.holder, receipt.offset,
-                                    kind == kRelease && item.is_uncounted() ? kUndelivered : kind,
-                                    std::min<groups::Time>(groups::Time{item.pause_ms()}, proto::kQueuePauseMax)});
+        part.settlements.push_back(
+            {receipt.holder, receipt.offset, kind == kRelease && item.is_uncounted() ? kUndelivered : kind,
+             std::min<groups::Time>(groups::Time{item.pause_ms()}, proto::kQueuePauseMax), item.following()});
         reply.add_outcomes(Reply::UNKNOWN);
     }
     const bool is_single = parts.size() == 1;
@@ -270,8 +278,10 @@ Task<void> LocalQueueCalls::settle(const Request& request, Reply& reply, const L
                                    is_single && &home == loop ? before_sync : nullptr);
         });
         if (failure && failure.code != Code::kGroupIdNotFound) co_return ok();
-        for (std::size_t i = 0; i < part.items.size(); ++i)
-            reply.set_outcomes(part.items[i], !failure && part.settlements[i].was_held ? Reply::DONE : Reply::LOST);
+        for (auto item = part.items.begin(); const Settlement& run : part.settlements) {
+            const Reply::Outcome done = run.following > 0 ? Reply::RUN_DONE : Reply::DONE;
+            reply.set_outcomes(*item++, !failure && run.was_held ? done : Reply::LOST);
+        }
         co_return ok();
     });
 }

@@ -2,6 +2,7 @@
 #include "server/queues/queue_calls.h"
 
 #include <algorithm>
+#include <tuple>
 #include <utility>
 
 #include "common/limits/tenants.h"
@@ -23,6 +24,8 @@ constexpr std::chrono::seconds kAbandonLimit{30};
 // The controller's own calls need the other places.
 constexpr std::size_t kWaitingWorkersMax = rpc::kMaxRunningCalls / 2;
 constexpr std::size_t kWorkerGroupBytes = 512;
+// In runs, a call and its sync cost more than a thousand records. So one call may use all of a partition's usual locks.
+constexpr std::size_t kRecordsInRunsMax = 2000;
 
 // Returns the receipts.
 Result<std::vector<Receipt>> check_queue_request(const records::QueueRequest& request) {
@@ -32,27 +35,37 @@ Result<std::vector<Receipt>> check_queue_request(const records::QueueRequest& re
     if (request.group().empty() || request.group().size() > groups::kGroupIdBytesMax)
         return bad("a share group's id has 1 to 1,024 bytes");
     for (const std::string& topic : request.topics()) MR_TRY_VOID(check_topic_name(topic));
-    if (request.action() == Request::TAKE && (request.limit() < 1 || request.limit() > proto::kQueueRecordsMax))
-        return bad("the limit must be 1 to 1,000 records");
+    if (request.action() == Request::TAKE && (request.limit() < 1 || request.limit() > kRecordsInRunsMax))
+        return bad("the limit must be 1 to 2,000 records");
     if (request.action() == Request::REST && request.items_size() != 1) return bad("the request needs one receipt");
-    if (request.items_size() > proto::kQueueRecordsMax) return bad("one call settles at most 1,000 receipts");
     if (request.action() == Request::ABANDON && request.holder() == 0) return bad("the request needs a holder");
-    const auto refuse = [&](std::size_t index, const char* why) {
-        return bad("nothing is settled, because receipt " + std::to_string(index + 1) + why);
+    std::size_t count = 0;
+    const auto refuse = [&](const char* why) {
+        return bad("nothing is settled, because receipt " + std::to_string(count + 1) + why);
     };
     std::vector<Receipt> receipts;
-    receipts.reserve(static_cast<std::size_t>(request.items_size()));
-    for (const Request::Item& item : request.items()) {
+    bool ascends = true;
+    for (std::uint64_t end = 0; const Request::Item& item : request.items()) {
         const std::optional<Receipt> receipt = Receipt::parse(item.receipt());
-        if (!receipt) return refuse(receipts.size(), " is not one that a take has returned");
+        if (!receipt) return refuse(" is not one that a take has returned");
         if (request.action() != Request::REST && (item.verdict() < 1 || item.verdict() > 4))
-            return refuse(receipts.size(), " has an unknown verdict");
+            return refuse(" has an unknown verdict");
+        count += std::size_t{item.following()} + 1;
+        if (count > kRecordsInRunsMax) return bad("one call settles at most 2,000 receipts");
+        const auto first = static_cast<std::uint64_t>(receipt->offset);
+        if (std::exchange(end, first + item.following() + 1) > first) ascends = false;
         receipts.push_back(*receipt);
     }
     // Receipts in the order of their take need no search for repetitions.
-    if (std::ranges::adjacent_find(receipts, std::greater_equal{}, &Receipt::offset) == receipts.end()) return receipts;
-    for (std::set<std::string_view> seen; const Request::Item& item : request.items()) {
-        if (!seen.insert(item.receipt()).second) return refuse(seen.size(), " repeats an earlier one");
+    if (ascends) return receipts;
+    std::set<std::tuple<std::uint64_t, Holder, std::int32_t, std::string_view>> seen;
+    count = 0;
+    for (auto item = request.items().begin(); const auto& [topic, index, offset, holder] : receipts) {
+        for (std::uint64_t step = 0; step <= item->following(); ++step, ++count) {
+            if (!seen.emplace(static_cast<std::uint64_t>(offset) + step, holder, index, topic).second)
+                return refuse(" repeats an earlier one");
+        }
+        ++item;
     }
     return receipts;
 }

@@ -3,9 +3,12 @@
 // The calls of workers that are no members, and the operator's changes of their groups, through a whole server.
 #include <set>
 
+#include "client/queue/queue_calls.h"
+#include "millrace/asio.h"
 #include "proto/controller/queue_calls.h"
 #include "proto/records/queue_calls.pb.h"
 #include "server/kafka/testing/rig/sharer.h"
+#include "server/kafka/testing/rig/stream_client.h"
 #include "tests/sim/probes.h"
 
 namespace millrace::kafka::testing {
@@ -121,6 +124,16 @@ protected:
     }
     static DeleteTopicsRequest delete_topic() { return {.timeout_ms = 600'000, .topics = {{"t"}}}; }
 
+    // Runs a coroutine that takes the C++ client's queue.
+    void with_queue(std::function<Task<void>(Queue&)> work) {
+        StreamClient{world_, client_node_}
+            .run([&](client::ClientCore& core) -> Task<Result<void>> {
+                co_await work(*client::make_queue(core, {"kafka", "g"}));
+                co_return ok();
+            })
+            .value();
+    }
+
     std::int32_t owner_ = 7;
     Client* client_ = nullptr;
     QueueReply taken_;
@@ -176,6 +189,91 @@ TEST_F(WorkerCalls, SettleAndTakeTogether) {
     ask(QueueRequest::SETTLE, middle);
     EXPECT_THAT(take(all), ElementsAre("a2#1", "b2#1", "c2#1"));
     EXPECT_THAT(taken_.outcomes(), ElementsAre(QueueReply::DONE, QueueReply::LOST, QueueReply::DONE));
+}
+
+TEST_F(WorkerCalls, TakeAndSettleRuns) {
+    begin();
+    write({"a1", "b1", "c1", "a2", "d1", "e1"});
+    QueueRequest request;
+    request.set_takes_runs(true);
+    ASSERT_THAT(take(request), ElementsAre("c1#1", "e1#1"));
+    request = verdicts(kAccept);
+    // The offsets 0 to 3 include one without a lock, so only the first is settled.
+    request.mutable_items(0)->set_following(3);
+    request.mutable_items(1)->set_following(1);
+    EXPECT_THAT(ask(QueueRequest::SETTLE, request).outcomes(), ElementsAre(QueueReply::DONE, QueueReply::RUN_DONE));
+    EXPECT_EQ(describe().queue().locked(), 2);
+    for (const auto& [following, refusal] : {std::pair{4u, "receipt 6 repeats"}, {UINT32_MAX, "at most 2,000"}}) {
+        request.mutable_items(0)->set_following(following);
+        EXPECT_THAT(call_controller(to_call(request, QueueRequest::SETTLE)).error().detail(), HasSubstr(refusal));
+    }
+}
+
+TEST_F(WorkerCalls, GiveEachRecordOfARunItsOwnReceiptAndOutcome) {
+    begin({{"millrace.share.order", "none"}, {"millrace.share.retry.ms", "0"}});
+    Values values;
+    for (int offset = 0; offset < 120; ++offset) values.push_back(std::to_string(offset));
+    produce(*client_, "t", batch_of(values));
+    with_queue([&](Queue& queue) -> Task<void> {
+        std::vector<Queue::Settlement> all;
+        const auto records = co_await millrace::asio::take(queue, 120, 5s);
+        for (const QueueRecord& record : records.value()) {
+            EXPECT_EQ(record.offset, std::ssize(all));
+            EXPECT_EQ(as_text(record.event.payload), values.at(all.size()));
+            EXPECT_THAT(record.receipt, HasSubstr("1:t:0:" + values.at(all.size()) + ":"));
+            all.push_back({record.receipt});
+        }
+        std::vector<Queue::Outcome> expected(120, Queue::Outcome::kDone);
+        all.at(10).verdict = all.at(11).verdict = Queue::Verdict::kRelease;
+        for (const std::size_t early : {0u, 100u}) {
+            const std::vector<Queue::Settlement> one{all.at(early)};
+            EXPECT_THAT((co_await millrace::asio::settle(queue, one, 5s)).value(), ElementsAre(Queue::Outcome::kDone));
+            expected[early] = Queue::Outcome::kLost;
+        }
+        EXPECT_EQ((co_await millrace::asio::settle(queue, all, 5s)).value(), expected);
+    });
+    produce(*client_, "t", batch_of({"n1"}));
+    EXPECT_THAT(take(), ::testing::IsSupersetOf({"10#2", "11#2"}));
+    EXPECT_EQ(describe().lag(), 3);
+}
+
+TEST_F(WorkerCalls, CompleteAfterTheirQueueIsGone) {
+    begin();
+    std::optional<Result<std::vector<QueueRecord>>> taken;
+    std::optional<Result<std::vector<Queue::Outcome>>> settled;
+    StreamClient worker{world_, client_node_};
+    const auto start = [&](std::function<void(Queue&)> call) {
+        worker
+            .run([&](client::ClientCore& core) -> Task<Result<void>> {
+                call(*client::make_queue(core, {"kafka", "g"}));
+                co_return ok();
+            })
+            .value();
+    };
+    start([&](Queue& queue) { queue.take_async(1, 1min, [&](auto result) { taken = std::move(result); }); });
+    world_.run_for(5s);
+    EXPECT_FALSE(taken);
+    write({"a1"});
+    ASSERT_TRUE(world_.run_until([&] { return taken.has_value(); }, 1s));
+    const auto settle = [&](const std::string& receipt) {
+        start([&](Queue& queue) {
+            queue.settle_async({{receipt}}, 5s, [&](auto result) { settled = std::move(result); });
+        });
+        EXPECT_TRUE(world_.run_until([&] { return settled.has_value(); }, 10s));
+        return std::exchange(settled, std::nullopt).value();
+    };
+    EXPECT_EQ(settle("damaged").error().code(), ErrorCode::kInvalidArgument);
+    EXPECT_THAT(settle(taken->value().at(0).receipt).value(), ElementsAre(Queue::Outcome::kDone));
+    EXPECT_EQ(describe().lag(), 0);
+
+    // An interruption ends a take that waits.
+    taken.reset();
+    start([&](Queue& queue) {
+        queue.take_async(1, 1min, [&](auto result) { taken = std::move(result); });
+        queue.interrupt();
+    });
+    ASSERT_TRUE(world_.run_until([&] { return taken.has_value(); }, 1500ms));
+    EXPECT_THAT(taken->value(), IsEmpty());
 }
 
 TEST_F(WorkerCalls, WakeAWorkerAndTakeFromEachPartitionInTurn) {

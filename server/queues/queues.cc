@@ -42,19 +42,16 @@ Task<Failure> step_in_queue(QueueService& service, Subrequest& subrequest, Queue
     co_return co_await queue->sync(subrequest, Deadline::after(subrequest.clock(), kProofLimit), on, taker, taken);
 }
 
-// Settles neighbouring offsets of one holder together, which costs far less than one by one.
-void settle_run(LiveQueue& queue, std::span<Settlement> run) {
-    const Settlement& first = run.front();
-    const auto outcome = static_cast<LiveQueue::Outcome>(first.kind);
-    const std::int64_t end = first.offset + std::ssize(run);
+void settle_run(LiveQueue& queue, Settlement& run) {
+    using Outcome = LiveQueue::Outcome;
+    const auto outcome = static_cast<Outcome>(run.kind);
+    if (run.offset >= INT64_MAX - run.following || (outcome == Outcome::kRenew && !queue.settings().may_renew)) return;
+    const auto settle = [&](Outcome as) {
+        return queue.settle(run.holder, run.offset, run.offset + run.following + 1, as, run.pause);
+    };
     // A renewal changes nothing that is stored, and counts the locks.
-    const bool is_held =
-        run.size() == 1 || queue.settle(first.holder, first.offset, end, LiveQueue::Outcome::kRenew) == std::ssize(run);
-    if (!is_held) {
-        for (Settlement& one : run) settle_run(queue, {&one, 1});
-    } else if (queue.settle(first.holder, first.offset, end, outcome, first.pause) > 0) {
-        for (Settlement& one : run) one.was_held = true;
-    }
+    if (run.following > 0 && settle(Outcome::kRenew) <= run.following) run.following = 0;
+    run.was_held = settle(outcome) > 0;
 }
 
 }  // namespace
@@ -76,17 +73,8 @@ Task<Taken> take_from_queue(QueueService& service, Subrequest& subrequest, Queue
 
 Task<Failure> settle_in_queue(QueueService& service, Subrequest& subrequest, QueueName name,
                               std::span<Settlement> settlements, std::function<Task<void>(Subrequest&)> before_sync) {
-    const auto differ = [](const Settlement& a, const Settlement& b) {
-        return b.offset == INT64_MAX || a.offset != b.offset - 1 || a.holder != b.holder || a.kind != b.kind ||
-               a.pause != b.pause;
-    };
     const auto step = [&](LiveQueue& queue) {
-        for (auto first = settlements.begin(); first != settlements.end();) {
-            const auto last = std::min(std::adjacent_find(first, settlements.end(), differ), settlements.end() - 1);
-            if (first->offset < INT64_MAX && (first->kind != Settlement::Kind::kRenew || queue.settings().may_renew))
-                settle_run(queue, {first, last + 1});
-            first = last + 1;
-        }
+        for (Settlement& run : settlements) settle_run(queue, run);
     };
     const Taken nothing;
     co_return co_await step_in_queue(service, subrequest, std::move(name), 0, nothing, step, std::move(before_sync));

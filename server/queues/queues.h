@@ -64,6 +64,8 @@ struct Settlement {
     std::int64_t offset = 0;
     Kind kind = Kind::kAccept;
     groups::Time pause{0};  // with kUndelivered
+    // It is also for this many following offsets. This becomes 0 unless the holder has all of the locks.
+    std::int64_t following = 0;
     bool was_held = false;  // the result; false: the holder has no such lock, and nothing has changed
 };
 

@@ -36,6 +36,7 @@ Result<std::vector<Queue::Settlement>> settlements_in(const Body& body) {
                 {receipt.get<std::string>(), static_cast<Queue::Verdict>(verdict - kVerdicts.begin() + 1)});
         }
     }
+    if (settlements.size() > proto::kQueueRecordsMax) return bad_input("one call settles at most 1,000 receipts");
     return settlements;
 }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The C++ worker of queue_bench.py. It accepts so many records of a share group in the scope `kafka`, 1,000 at a time.
+// The C++ worker of queue_bench.py. It accepts so many records of a share group in the scope `kafka`, 2,000 at a time.
 #include <chrono>
 #include <cstdlib>
 #include <iostream>
@@ -12,7 +12,7 @@ namespace millrace {
 namespace {
 
 // The most that a take allows. Kafka's share consumer gets whole batches, of up to 2,000 records.
-constexpr int kBatch = 1000;
+constexpr int kBatch = 2000;
 
 Result<void> drain(const std::string& controller, const std::string& group, long long records) {
     MR_TRY(const auto client, Client::create({.controller = controller}));

@@ -267,7 +267,7 @@ private:
                 if (!fails) workers_.finish(value);
                 verdicts.push_back({record.receipt(), fails ? Queue::Verdict::kRelease : Queue::Verdict::kAccept});
             }
-            (void)co_await client::settle_in_group(client_, kWorkers, std::move(verdicts), 5s);
+            (void)co_await client::settle_in_group(client_, kWorkers, verdicts, 5s);
         }
     }
 

@@ -2,6 +2,7 @@
 """A cluster rolls from the release in OLDER_MILLRACE to this version under Kafka's clients, while its topics scale.
 
 An idempotent producer writes orders, a group's member copies them in transactions, and a consumer follows the copies.
+Workers of a queue use nodes of both versions.
 """
 
 import os
@@ -10,11 +11,13 @@ import sys
 import time
 import unittest
 
-from lib.harness import MILLRACE, PATIENCE_S
+from lib.harness import MILLRACE, PATIENCE_S, run
 from lib.kafka import Program
 from lib.kafka_programs import SOURCES
 from lib.kafka_storms import StormCase
 from lib.nodes import NUMBERS, Nodes
+from lib.queues import QueueCase
+from lib.rest_client import Rest
 
 OLDER = os.environ.get("OLDER_MILLRACE")
 
@@ -60,6 +63,32 @@ class RollingUpgradeTest(StormCase):
         self.end_storm()
         self.check_outputs()
         self.assertCountEqual(self.read("orders"), self.orders.acknowledged)
+
+
+@unittest.skipUnless(OLDER, "needs OLDER_MILLRACE")
+class MixedQueueTest(QueueCase):
+    def test_each_node_takes_and_settles_for_each_other(self) -> None:
+        self.nodes = self.kafka_cluster("--containers", "6", executable=OLDER, session_s=20)
+        self.assertEqual(self.nodes[1].terminate(), 0)
+        self.nodes[1].executable = MILLRACE
+        self.nodes.start(1)
+        self.cli("cluster", "wait-healthy", "--timeout-seconds", PATIENCE_S)
+        self.create_topic("jobs", 12)
+        self.produce(120, keys=60)
+        for number in (1, 2):
+            self.create_queue(f"http{number}", "--order", "none")
+            rest, queue, left = Rest(self.nodes[number].http), {"scope": "kafka", "id": f"http{number}"}, 120
+            while left > 0:
+                receipts = [one["receipt"] for one in rest("takeRecords", **queue, limit=100, wait=60)["records"]]
+                self.assertTrue(receipts)
+                self.assertEqual(rest("settleRecords", {"accept": receipts}, **queue)["done"], receipts)
+                left -= len(receipts)
+            self.wait_for_queue(f"http{number}", waiting=0, locked=0, dead=0)
+        for number, executable in ((1, OLDER), (2, MILLRACE)):
+            self.create_queue(f"work{number}", "--order", "key")
+            words = ("work", f"kafka/work{number}", "--until-idle", "0", "--parallel", "4", "--", "echo")
+            done = run(*words, controller=self.nodes[number].controller, executable=executable)
+            self.assertEqual((done.code, done.out), (0, b"\n" * 120), done.err)
 
 
 if __name__ == "__main__":
