@@ -4,8 +4,8 @@
 millrace_library(kafka_port
   SOURCES acls.cc configs.cc dispatch.cc exchange.cc fetch.cc fetch_session.cc group_configs.cc group_heartbeats.cc
     group_members.cc group_offsets.cc group_requests.cc login.cc metadata.cc mirror_answers.cc offsets.cc port_state.cc
-    produce.cc replicas.cc session.cc share_fetch.cc share_offsets.cc share_session.cc targets.cc topic_changes.cc
-    transactions.cc watched_partitions.cc
+    produce.cc replicas.cc session.cc share_fetch.cc share_offsets.cc share_request_queues.cc share_request_session.cc
+    share_session.cc targets.cc topic_changes.cc transactions.cc watched_partitions.cc
   USES auth base container group_service kafka kafka_batch kafka_groups limits model proto queue_service runtime store
     telemetry tls topic_service topics transport wire
   UNOPTIMIZED acls configs group_configs share_offsets mirror_answers topic_changes)
