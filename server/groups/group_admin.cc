@@ -397,7 +397,6 @@ GroupAdmin::Answer GroupAdmin::serve_group(const Caller& caller, Request request
     }
     if (action == Request::RETRY) {
         if (group.nonce() == 0) co_return Error{ErrorCode::kFailedPrecondition, "only a share group has dead records"};
-        if (proto::ticket_of(request) != 0) MR_CO_TRY_VOID(co_await ask_owner(request));
         co_return co_await audit::change(entry, retry_dead_records(std::move(request), std::move(topics)));
     }
     // The coordinator refuses a group with members, whose work must not pause for that.

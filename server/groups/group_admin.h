@@ -46,7 +46,8 @@ public:
 private:
     // Fails with kWrongHost once the node has lost `container`, or all of its containers.
     Answer ask_node(std::int32_t node, Request request, std::optional<std::uint32_t> container = std::nullopt);
-    // Like ask_all(), and adds a trouble unless each partition of the topics has answered.
+    // Like ask_all(), and adds a trouble unless each partition of the topics has answered. A request
+    // without topics gets their names.
     Task<records::KafkaGroups> ask_partitions(Request request, const std::set<std::string>& topics);
     Answer retry_dead_records(Request request, std::set<std::string> topics);
     Answer list(const Caller& caller, Request request);

@@ -6,6 +6,7 @@
 
 #include "common/base/feature_level.h"
 #include "common/base/text.h"
+#include "proto/controller/ticket.h"
 #include "server/groups/group_admin.h"
 
 namespace millrace::kafka::group_service {
@@ -98,8 +99,9 @@ Task<Result<void>> GroupAdmin::refresh_queues(std::string scope, std::string gro
 }
 
 Task<records::KafkaGroups> GroupAdmin::ask_partitions(Request request, const std::set<std::string>& topics) {
-    request.clear_topics();
-    for (const std::string& name : topics) request.add_topics()->set_name(name);
+    if (request.topics().empty()) {
+        for (const std::string& name : topics) request.add_topics()->set_name(name);
+    }
     co_await shared_.topics.refresh();
     records::KafkaGroups all = co_await ask_all(request);
     std::set<groups::PartitionKey> answered;
@@ -140,8 +142,26 @@ GroupAdmin::Answer GroupAdmin::retry_dead_records(Request request, std::set<std:
     if (!allows(shared_.loops.front()->shard.commons().options.level(), feature::kQueueAccounts))
         co_return Error{ErrorCode::kFailedPrecondition,
                         "queues remember their dead records only after 'millrace cluster finish-upgrade'"};
-    request.set_action(Request::RETRY_QUEUES);
-    records::KafkaGroups all = co_await ask_partitions(std::move(request), topics);
+    Request to_queues;
+    to_queues.set_action(Request::RETRY_QUEUES);
+    to_queues.set_scope(request.scope());
+    to_queues.set_group(request.group());
+    to_queues.set_only_checks(true);
+    records::KafkaGroups all = co_await ask_partitions(to_queues, topics);
+    // The caller's ticket is spent only now, so the queues' tickets belong to the group that the caller saw.
+    if (proto::ticket_of(request) != 0) MR_CO_TRY_VOID(co_await ask_owner(std::move(request)));
+    to_queues.set_only_checks(false);
+    std::map<std::uint64_t, records::KafkaGroup::Topic*> named;
+    for (const records::KafkaQueue& queue : all.queues()) {
+        records::KafkaGroup::Topic*& topic = named[queue.topic_id()];
+        if (topic == nullptr) topic = to_queues.add_topics();
+        topic->set_name(queue.topic());
+        topic->set_id(queue.topic_id());
+        records::KafkaGroup::Partition& partition = *topic->add_partitions();
+        partition.set_index(queue.index());
+        proto::set_ticket(partition, proto::ticket_of(queue));
+    }
+    if (!named.empty()) all = co_await ask_partitions(std::move(to_queues), topics);
     all.clear_queues();
     co_return all;
 }

@@ -143,8 +143,10 @@ public:
     std::int64_t settle(Holder holder, std::int64_t first, std::int64_t end, Outcome outcome, groups::Time pause = {});
     // A worker has reported the dropped records.
     void mark_reported();
-    // Gives the dead records to the workers again.
-    Retried retry();
+    // Gives the dead records to the workers again, unless the ticket is outdated.
+    std::optional<Retried> retry(std::uint64_t ticket);
+    // It is never 0, and is valid until a retry uses it, the group is reset, or the queue moves.
+    std::uint64_t retry_ticket();
     // The reply with these records was not sent, so their deliveries do not count.
     void take_back(Holder holder, const Taken& taken);
 
@@ -272,6 +274,7 @@ private:
     MonotonicTime old_keys_at_{};
     std::chrono::milliseconds old_keys_pause_{0};
 
+    std::uint64_t retry_ticket_ = 0;
     std::string letter_trouble_;
     bool is_writing_ = false;
     MonotonicTime write_at_{};

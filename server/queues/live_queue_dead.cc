@@ -122,7 +122,14 @@ void LiveQueue::mark_reported() {
     queue_->set_account(account);
 }
 
-LiveQueue::Retried LiveQueue::retry() {
+std::uint64_t LiveQueue::retry_ticket() {
+    if (retry_ticket_ == 0) retry_ticket_ = loop_.runtime.random.next() | 1;
+    return retry_ticket_;
+}
+
+std::optional<LiveQueue::Retried> LiveQueue::retry(std::uint64_t ticket) {
+    if (ticket != retry_ticket()) return std::nullopt;
+    retry_ticket_ = 0;
     count_dead();
     // Half of the room stays for locks, whose end frees memory.
     Retried result{window_->retry(std::min(coordinator_->room_for_locks(key_, *queue_) / 2, kRetriedRangesMax))};

@@ -148,6 +148,7 @@ Failure LiveQueue::accept(const Result<ShareTerms>& terms) {
 void LiveQueue::close_window() {
     window_.reset();
     queue_ = nullptr;
+    retry_ticket_ = 0;
     ++generation_;
     start_ = 0;
     read_failure_ = {};

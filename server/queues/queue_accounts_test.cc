@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <set>
 
+#include "proto/controller/ticket.h"
 #include "server/kafka/testing/rig/queue_rig.h"
 #include "server/queues/queue_service.h"
 #include "tests/sim/seeded_test.h"
@@ -116,6 +117,47 @@ TEST_F(QueueAccounts, ARetryBringsADeadRecordOnceAndNeverBesideItsKey) {
     EXPECT_EQ(take(ann, kAccept), Values{"a3#1"});
     EXPECT_EQ(take(ann, kAccept), Values{"a2#1"});
     EXPECT_EQ(take(ann), Values{});
+    EXPECT_EQ(status().dead(), 1);
+}
+
+TEST_F(QueueAccounts, ALateRetryBetweenNodesHasNoEffect) {
+    begin({});
+    write({"a1"});
+    Sharer ann = worker("ann");
+    const auto ask_queues = [this](const GroupCall& request) {
+        records::KafkaGroups reply;
+        const rpc::Request call{std::string{proto::kKafkaGroupsMethod}, request.SerializeAsString(), {}, {}};
+        EXPECT_TRUE(reply.ParseFromString(call_controller(call).value()));
+        return reply;
+    };
+    // Lets the record die, and returns what a node would send to retry it.
+    const auto prepare = [&] {
+        EXPECT_EQ(take(ann), Values{"a1#1"});
+        EXPECT_EQ(settle(ann, 0, kReject), Code::kNone);
+        GroupCall request;
+        EXPECT_TRUE(request.ParseFromString(group_call(GroupCall::RETRY_QUEUES).body));
+        request.add_topics()->set_name("t");
+        request.set_only_checks(true);
+        const records::KafkaQueue queue = ask_queues(request).queues().at(0);
+        request.set_only_checks(false);
+        request.mutable_topics(0)->set_id(queue.topic_id());
+        proto::set_ticket(*request.mutable_topics(0)->add_partitions(), proto::ticket_of(queue));
+        return request;
+    };
+    const GroupCall repeated = prepare();
+    EXPECT_EQ(ask_queues(repeated).retried(), 1);
+    const GroupCall overtaken = prepare();
+    EXPECT_EQ(ask_queues(repeated).retried(), 0);
+    EXPECT_EQ(retry().first, 1);
+    const GroupCall before_reset = prepare();
+    EXPECT_EQ(ask_queues(overtaken).retried(), 0);
+    call_controller(group_call(GroupCall::RESET)).value();
+    const GroupCall before_crash = prepare();
+    EXPECT_EQ(ask_queues(before_reset).retried(), 0);
+    crash();
+    const records::KafkaGroups refused = ask_queues(before_crash);
+    EXPECT_EQ(refused.retried(), 0);
+    EXPECT_EQ(refused.troubles_size(), 1);
     EXPECT_EQ(status().dead(), 1);
 }
 
