@@ -411,7 +411,7 @@ GroupAdmin::Answer GroupAdmin::serve_group(const Caller& caller, Request request
     if (!answer && suspends) (void)co_await refresh_queues(request.scope(), request.group());
     MR_CO_TRY(records::KafkaGroups reply, std::move(answer));
     if (group.nonce() == 0 && action != Request::CREATE_SHARE) co_return reply;
-    const Result<void> known = co_await refresh_queues(request.scope(), request.group());
+    const Result<void> known = co_await refresh_queues(request.scope(), request.group(), request.force());
     // A node that has missed this finds out by itself. The caller can repeat only these two actions.
     if (!known && (action == Request::RESET || action == Request::CONFIGURE)) co_return known.error();
     co_await local_.queues().add_statuses(reply, true);

@@ -35,8 +35,9 @@ public:
                                              groups::ShareSettings settings);
     // Serves the action SUBSCRIBERS, and checks no permission. kUnavailable: a subscriber may be missing.
     Answer find_subscribers(Request request);
-    // Returns once the group's queues on all nodes follow its present terms. Errors: kUnavailable.
-    Task<Result<void>> refresh_queues(std::string scope, std::string group);
+    // Returns once the group's queues on all nodes follow its present terms. A reset or a deletion waits for the
+    // locks in a queue, unless it is forced. Errors: kUnavailable.
+    Task<Result<void>> refresh_queues(std::string scope, std::string group, bool is_forced = false);
     // Call this before a reset or a deletion. It stops the queues of these topics from locking records, until
     // refresh_queues(). Errors: kFailedPrecondition (a lock holds), kUnavailable. The queues then go on.
     Task<Result<void>> suspend_queues(std::string scope, std::string group, std::set<std::string> topics);

@@ -86,9 +86,10 @@ Task<Result<void>> GroupAdmin::check_settings(const Caller& caller, Request& req
     co_return ok();
 }
 
-Task<Result<void>> GroupAdmin::refresh_queues(std::string scope, std::string group) {
+Task<Result<void>> GroupAdmin::refresh_queues(std::string scope, std::string group, bool is_forced) {
     Request request;
     request.set_action(Request::REFRESH_QUEUES);
+    request.set_force(is_forced);
     request.set_scope(std::move(scope));
     request.set_group(std::move(group));
     const records::KafkaGroups all = co_await ask_all(std::move(request));

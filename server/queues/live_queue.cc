@@ -165,6 +165,10 @@ MonotonicTime LiveQueue::maintain() {
         if (has_workers() && window_->filled() < readable_end_) window_->make_room();
         (void)store();
     }
+    if (awaits_locks_ && queue_->locked() == 0) {
+        awaits_locks_ = false;
+        catch_up(true);
+    }
     account();
     if (!is_reading_ && next_read(has_taker())) start(is_reading_, &LiveQueue::read);
     if (!waits_for_old_keys()) {
@@ -226,7 +230,7 @@ Failure LiveQueue::failure() const {
 }
 
 std::size_t LiveQueue::ready() const {
-    const std::size_t records = is_open() ? window_->ready() : 0;
+    const std::size_t records = is_open() && !is_outdated_ ? window_->ready() : 0;
     return records == 0 || now() < std::max(held_until_, suspended_until_) || failure() ? 0 : records;
 }
 

@@ -110,6 +110,8 @@ public:
     void use();
     // The window reads the new records once, also without workers. With `asks`, the queue first asks for its terms.
     void catch_up(bool asks);
+    // If the next answer of the group has a reset or a deletion, that ends the locks instead of waiting for them.
+    void force() { is_forced_ = true; }
     // Removes what the partition has lost. Returns false if it is gone. REQUIRES: is_open().
     bool follow_partition();
     // Whether the queue has nothing more to ask or to read now, even if a worker came.
@@ -118,6 +120,7 @@ public:
     bool has_status();
     // Whether the group has answered since catch_up(true), and the effect is admitted to the log.
     bool has_fresh_terms() const { return !must_ask_ && !is_asking_ && !terms_failure_; }
+    const Failure& terms_failure() const { return terms_failure_; }
     bool is_asking() const { return !is_over() && (must_ask_ || is_asking_); }
     // Waits until `is_done` holds, until `until`, or until the subrequest is cancelled.
     Task<void> wait_for(Subrequest& subrequest, MonotonicTime until, std::function<bool()> is_done);
@@ -186,7 +189,8 @@ private:
 
     // ---- live_queue_maintenance.cc ----
     Task<void> ask();
-    Failure accept(const Result<ShareTerms>& terms);
+    Failure accept(const Result<ShareTerms>& terms, bool is_forced);
+    void open_window(groups::Queue& stored, const groups::ShareSettings& settings);
     void close_window();
     bool may_miss_truncation() const { return is_in_prelude() && loop_.shared.topics.is_cut_off(); }
     std::int64_t unfinished_between(std::int64_t first, std::int64_t end) const;
@@ -243,6 +247,9 @@ private:
     Failure terms_failure_;
     bool must_ask_ = true;
     bool is_asking_ = false;
+    bool is_forced_ = false;
+    bool is_outdated_ = false;   // the group has been reset or deleted, so no record is ready
+    bool awaits_locks_ = false;  // it asks again once they have ended
     MonotonicTime ask_at_{};
     Backoff ask_backoff_{std::chrono::milliseconds{50}, std::chrono::milliseconds{500}};
 

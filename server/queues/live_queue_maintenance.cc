@@ -8,6 +8,7 @@
 #include "common/base/text.h"
 #include "common/kafka/batch_builder.h"
 #include "common/model/offset_gap.h"
+#include "common/runtime/mutant.h"
 #include "common/telemetry/log.h"
 #include "common/wire/event.h"
 #include "proto/records/kafka_groups.pb.h"
@@ -30,6 +31,7 @@ constexpr std::chrono::milliseconds kTopUpEvery{50};
 constexpr std::chrono::seconds kReadMemoryWait{1};
 // The worker for which a record was read may have taken another one.
 constexpr std::chrono::milliseconds kLoanLife{500};
+constexpr const char* kAwaitsLocks = "a queue follows its group's reset or deletion once its locks have ended";
 
 // Only an omitted event has a header there, which gives its size.
 std::int64_t bytes_in_prelude(Record record) {
@@ -51,12 +53,13 @@ bool may_have_holes(const container::Container& container, const container::Part
 
 Task<void> LiveQueue::ask() {
     const MonotonicTime suspension = std::exchange(must_ask_, false) && window_ ? suspended_until_ : MonotonicTime{};
+    const bool is_forced = std::exchange(is_forced_, false);
     co_await coordinator_->wait_until_loaded(now() + kStepLimit);
     if (is_over()) co_return;
     if (coordinator_->is_loaded()) {
         const QueueService::Terms terms = co_await service_.ask_terms(name_.scope, name_.group);
         if (is_over()) co_return;
-        terms_failure_ = accept(*terms);
+        terms_failure_ = accept(*terms, is_forced);
         if (!terms_failure_ && suspended_until_ == suspension) suspended_until_ = {};
     } else {
         const std::optional<Error>& trouble = coordinator_->trouble();
@@ -72,7 +75,7 @@ Task<void> LiveQueue::ask() {
                                   : ask_backoff_.next());
 }
 
-Failure LiveQueue::accept(const Result<ShareTerms>& terms) {
+Failure LiveQueue::accept(const Result<ShareTerms>& terms, bool is_forced) {
     if (!terms && !terms.error().is(ErrorCode::kNotFound))
         return {Code::kKafkaStorageError, "the group's coordinator does not answer: " + terms.error().detail()};
     const topics::PartitionView view{*container_, partition().name};
@@ -86,6 +89,15 @@ Failure LiveQueue::accept(const Result<ShareTerms>& terms) {
                     {"topic", name_.topic->name}, {"partition", name_.index}, {"cause", cause},
                     {"from", stored->start()}, {"to", next}, {"locks", stored->locked()});
     };
+    const bool is_other =
+        stored == nullptr || !reset || stored->head().nonce != terms->nonce || stored->head().reset < reset->number;
+    // A reset checks that no lock holds, but a failover or a long delay can end its suspension before the change.
+    is_outdated_ = is_other && stored != nullptr && stored->locked() > 0 && view.partition != nullptr &&
+                   !is_recovered && !is_forced && !MR_MUTANT("queues.reset_ends_locks");
+    if (awaits_locks_ = is_outdated_; is_outdated_) {
+        if (!window_) open_window(*stored, terms ? terms->settings : groups::ShareSettings{.is_ordered = true});
+        return {Code::kKafkaStorageError, kAwaitsLocks};
+    }
     if (!reset || view.partition == nullptr) {
         close_window();
         refusal_ = view.partition == nullptr ? no_partition()
@@ -97,8 +109,6 @@ Failure LiveQueue::accept(const Result<ShareTerms>& terms) {
         return {};
     }
     refusal_ = {};
-    const bool is_other =
-        stored == nullptr || stored->head().nonce != terms->nonce || stored->head().reset < reset->number;
     if (is_other || is_recovered) {
         close_window();
         if (container_->refusal()) return failure();
@@ -126,15 +136,7 @@ Failure LiveQueue::accept(const Result<ShareTerms>& terms) {
     const bool is_new_run = order_.run() != run_of(*terms, *name_.topic) || !window_;
     order_.follow_group(run_of(*terms, *name_.topic));
     if (!window_) {
-        queue_ = stored;
-        counted_dead_ = queue_->head().dead;
-        counted_deleted_ = queue_->account().deleted;
-        if (container_->may_use(feature::kQueueAccounts)) queue_->store_accounts();
-        if (groups::QueueAccount account = queue_->account(); account.watched_from < 0) {
-            account.watched_from = may_have_holes(*container_, *view.partition) ? view.end.number() : 0;
-            queue_->set_account(account);
-        }
-        window_.emplace(*queue_, terms->settings, coordinator_->now());
+        open_window(*stored, terms->settings);
     } else if (settings() != terms->settings) {
         if (settings().is_committed != terms->settings.is_committed) ++generation_;
         window_->configure(terms->settings);
@@ -143,6 +145,19 @@ Failure LiveQueue::accept(const Result<ShareTerms>& terms) {
     }
     if (is_new_run) hold_moved_keys();
     return {};
+}
+
+void LiveQueue::open_window(groups::Queue& stored, const groups::ShareSettings& settings) {
+    queue_ = &stored;
+    counted_dead_ = queue_->head().dead;
+    counted_deleted_ = queue_->account().deleted;
+    if (container_->may_use(feature::kQueueAccounts)) queue_->store_accounts();
+    if (groups::QueueAccount account = queue_->account(); account.watched_from < 0) {
+        const topics::PartitionView view{*container_, partition().name};
+        account.watched_from = may_have_holes(*container_, *view.partition) ? view.end.number() : 0;
+        queue_->set_account(account);
+    }
+    window_.emplace(*queue_, settings, coordinator_->now());
 }
 
 void LiveQueue::close_window() {
@@ -439,6 +454,7 @@ void LiveQueue::describe(records::KafkaQueue& status) {
 
 std::string LiveQueue::trouble() const {
     if (const Failure why = failure()) return why.message;
+    if (is_outdated_) return kAwaitsLocks;
     if (has_letters() && !letter_trouble_.empty()) return letter_trouble_;
     if (window_->awaits_older_locks())
         return "after a retry, or a change of order or isolation, records wait until the older locks have ended";

@@ -50,6 +50,7 @@ Task<Failure> describe_loop_queues(Subrequest& subrequest, LiveQueues& live, con
     for (auto one = live.all().lower_bound({request.scope(), request.group()}); one != live.all().end(); ++one) {
         if (!request.scope().empty() && one->first.scope != request.scope()) break;
         if (!request.group().empty() && one->first.id != request.group()) break;
+        if (asks && request.force()) one->second->force();
         queues.emplace_back(one->second)->catch_up(asks);
     }
     std::map<ContainerId, ContainerHandle> containers;
@@ -59,7 +60,8 @@ Task<Failure> describe_loop_queues(Subrequest& subrequest, LiveQueues& live, con
         // A queue that opens later asks by itself.
         if (!queue->is_open()) continue;
         if (asks && !queue->has_fresh_terms())
-            co_return Failure{Code::kRequestTimedOut, "a queue cannot reach its group"};
+            co_return queue->terms_failure() ? queue->terms_failure()
+                                             : Failure{Code::kRequestTimedOut, "a queue cannot reach its group"};
         containers[queue->container()->id()] = queue->container();
         if (!asks) queue->describe(*reply.add_queues());
     }

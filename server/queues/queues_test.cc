@@ -57,6 +57,28 @@ protected:
         EXPECT_GT(taken, 100u);
         return false;
     }
+    // Whether a second worker gets a locked key. The change goes straight to the coordinator, as if the queue had
+    // given the lock after its suspension had ended.
+    bool gives_a_locked_key_after(GroupCall::Action action, bool fails_over) {
+        Sharer ann = worker("ann");
+        EXPECT_THAT(take(ann), ElementsAre("a1#1"));
+        GroupCall change;
+        EXPECT_TRUE(change.ParseFromString(group_call(action).body));
+        change.set_forwarded(true);
+        *change.add_topics() = describe().topics(0);
+        call_controller({std::string{proto::kKafkaGroupsMethod}, change.SerializeAsString(), {}, {}}).value();
+        if (fails_over) crash();
+        (void)call_controller(group_call(GroupCall::REFRESH_QUEUES));
+        if (action == GroupCall::DELETE) call_controller(group_call(GroupCall::CREATE_SHARE, {kByKey})).value();
+        Sharer bob = worker("bob");
+        if (!take(bob).empty()) return true;
+        ann.reconnect(connect());
+        EXPECT_THAT(take(ann), ElementsAre("a1#1"));
+        EXPECT_EQ(settle(ann, 0, kAccept), Code::kNone);
+        world_.run_for(1s);
+        EXPECT_EQ(status().waiting(), 2);
+        return false;
+    }
     static double memory_of_groups() {
         return telemetry::gauge("millrace_kafka_groups_memory_bytes",
                                 "Estimated memory of the Kafka groups on this node")
@@ -301,6 +323,16 @@ TEST_F(KafkaQueues, FollowTheirGroupAndTopic) {
     call_controller(group_call(GroupCall::DELETE)).value();
     world_.run_for(30s);
     EXPECT_EQ(memory_of_groups(), 0);
+}
+
+TEST_F(KafkaQueues, FollowAResetOrADeletionOnlyOnceTheirLocksHaveEnded) {
+    begin({kByKey});
+    write({"a1", "a2"});
+    for (const GroupCall::Action action : {GroupCall::RESET, GroupCall::DELETE}) {
+        for (const bool fails_over : {false, true}) EXPECT_FALSE(gives_a_locked_key_after(action, fails_over));
+    }
+    const sim::ScopedMutant mutant{"queues.reset_ends_locks"};
+    EXPECT_TRUE(gives_a_locked_key_after(GroupCall::RESET, false));
 }
 
 TEST_F(KafkaQueues, ShareTheirMemory) {
