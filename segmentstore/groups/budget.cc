@@ -30,9 +30,12 @@ Budget::Room Budget::room_within(std::size_t bytes, Weight used, Weight scope, W
     };
     // New groups are refused first, then new partitions of the others, and last longer metadata.
     constexpr std::size_t kGroupRoom = kGroupWeightMax / 4 * 3;
-    return {for_live(3), for_live(4), for_live(2),
+    return {for_live(3),
+            for_live(4),
+            for_live(2),
             group.lasting == 0 ? for_offsets(80, live / 2, kGroupRoom) : for_offsets(83, live / 3, kGroupRoom),
-            for_offsets(85, 0, kGroupWeightMax)};
+            for_offsets(85, 0, kGroupWeightMax),
+            for_offsets(70, live / 2, kGroupRoom)};
 }
 
 Budget::Room Budget::room_for(const std::string& scope, Weight group) const {

@@ -22,6 +22,7 @@ public:
         std::size_t for_ids = 0;  // new transactional ids get less, so that a flood of them leaves room for groups
         std::size_t offset_room = 0;
         std::size_t offset_reserve = 0;
+        std::size_t for_parked = 0;  // the parked records of queues count as offsets, but leave room for those
     };
     struct Weight {
         std::size_t all = 0;

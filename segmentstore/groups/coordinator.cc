@@ -87,7 +87,8 @@ Task<void> Coordinator::load() {
     bool has_deletions = false;
     const auto replay = [&](Change change) {
         time_at_load_ = std::max(time_at_load_, change.time);
-        has_deletions = has_deletions || change.deletes() || !change.removed_offsets.empty();
+        has_deletions =
+            has_deletions || change.deletes() || !change.removed_offsets.empty() || change.queue.drops_keys();
         // The partitions may know later transactions than a head does, so each id begins anew, as after a recovery.
         if (change.id_head && log_.has_losses()) change.id_head->recoveries = UINT32_MAX;
         if (change.deletes()) loaded.erase(change.key);
@@ -215,7 +216,7 @@ void Coordinator::account(Entries::iterator place) {
     const std::size_t weight = std::visit([](const auto& one) { return one.weight(); }, entry.state) +
                                (exists && group == nullptr ? (key.queue ? 4 : 2) * key.id.size() : 0);
     // A queue outlasts its workers as offsets do, so it must leave room for members.
-    const std::size_t lasting = key.queue && exists ? kQueueWeight : 0;
+    const std::size_t lasting = key.queue && exists ? kQueueWeight + std::get<Queue>(entry.state).parked_weight() : 0;
     const Budget::Weight parts{weight, group == nullptr ? lasting : group->lasting_weight()};
     budget_.change(key.scope, entry.weight, parts);
     weight_ += weight - std::exchange(entry.weight, parts).all;
@@ -292,11 +293,18 @@ Time Coordinator::maintain_log() {
         if (credits_.log_short()) return now() + kLogCheckPause;
         if (!container_->committed(rewrite_->lsn)) return now() + kRewritePause;
         auto next = entries_.lower_bound(rewrite_->next);
-        for (const std::int64_t limit = log_.end() + kRewrittenAtOnce; next != entries_.end() && log_.end() < limit;
-             ++next) {
-            if (Change whole = std::visit([](const auto& one) { return one.whole(); }, next->second.state);
-                !whole.is_empty())
-                rewrite_->lsn = append(next->first, std::move(whole));
+        if (next == entries_.end() || next->first != rewrite_->next) rewrite_->parked.reset();
+        for (const std::int64_t limit = log_.end() + kRewrittenAtOnce; next != entries_.end() && log_.end() < limit;) {
+            const auto& [key, entry] = *next;
+            Change part = rewrite_->parked ? std::get<Queue>(entry.state).next_parked_part(*rewrite_->parked)
+                                           : std::visit([](const auto& one) { return one.whole(); }, entry.state);
+            if (!key.queue || part.is_empty()) {
+                rewrite_->parked.reset();
+                ++next;
+            } else if (!rewrite_->parked) {
+                rewrite_->parked = ParkedRecord{};
+            }
+            if (!part.is_empty()) rewrite_->lsn = append(key, std::move(part));
         }
         if (next != entries_.end()) {
             rewrite_->next = next->first;

@@ -116,8 +116,9 @@ public:
     container::Dependency store_queue(const GroupKey& key, bool is_answer);
     // How many records the budget lets the queue lock.
     std::size_t room_for_locks(const GroupKey& key, const Queue& queue) const;
-    // Whether the queue may keep more failed or dead records, and still leave room for the members of groups.
+    // Whether the queue may keep more dead records, and still leave room for the members of groups.
     bool has_spare_room(const GroupKey& key, const Queue& queue) const;
+    bool has_room_to_park(const GroupKey& key) const { return budget_.room_for(key.scope, {}).for_parked > 0; }
     bool is_log_full() const;
     // An empty group or scope stands for all.
     std::vector<GroupKey> queue_keys(const std::string& scope, const std::string& group) const;
@@ -152,8 +153,9 @@ private:
     struct Rewrite {
         std::int64_t begin = 0;
         GroupKey next{};
-        std::optional<std::int64_t> end{};  // set once all groups are appended
-        container::Lsn lsn{};               // of the last one so far
+        std::optional<ParkedRecord> parked{};  // only the parked records of `next` from here on are left
+        std::optional<std::int64_t> end{};     // set once all groups are appended
+        container::Lsn lsn{};                  // of the last one so far
     };
 
     Context context(std::size_t room, std::size_t reserve) const;

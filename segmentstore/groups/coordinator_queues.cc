@@ -9,8 +9,9 @@ namespace millrace::kafka::groups {
 namespace {
 
 // The limit on a group's weight makes it fit into one change, and a queue stores less than a sixth of its weight.
+// Its parked records take changes of their own.
 Budget::Room room_of(const Budget& budget, const GroupKey& key, const Queue& queue) {
-    return budget.room_for(key.scope, {queue.weight() / 6});
+    return budget.room_for(key.scope, {(queue.weight() - queue.parked().size() * kParkedWeight) / 6});
 }
 
 }  // namespace
@@ -31,10 +32,7 @@ container::Dependency Coordinator::store_queue(const GroupKey& key, bool is_answ
     Entry& entry = place->second;
     Change change = std::get<Queue>(entry.state).take_change();
     if (change.is_empty()) return is_answer ? container_->fact(entry.members_lsn) : entry.members_lsn;
-    // A backlog has the hash of a key, which an erasure must not leave behind.
-    const auto is_removed = [](const auto& one) { return one.second.end == 0; };
-    if (change.deletes() || std::ranges::any_of(change.queue.backlogs, is_removed))
-        erase_at_ = std::min(erase_at_, now() + kUpkeepEvery);
+    if (change.replaces || change.queue.drops_keys()) erase_at_ = std::min(erase_at_, now() + kUpkeepEvery);
     entry.members_lsn = append(key, std::move(change));
     wake_at(now() + std::chrono::seconds{1});  // to look at the log's size
     account(place);

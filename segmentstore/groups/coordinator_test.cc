@@ -334,6 +334,41 @@ TEST_F(CoordinatorTest, QueuesLeaveRoomForMembersAndOutlastARewrite) {
     budget.change("s", others, {});
 }
 
+TEST_F(CoordinatorTest, ParkedRecordsOutlastARewriteInPartsAndLeaveRoomForOffsets) {
+    constexpr std::int64_t kParked = 50'000;
+    const GroupKey key{"s", "g", false, PartitionKey{1, 0}};
+    Queue& queue = *coordinator->add_queue(key);
+    queue.begin({1}, kParked);
+    queue.store_accounts();
+    for (std::int64_t offset = 0; offset < kParked; ++offset)
+        queue.park({static_cast<std::uint64_t>(offset % 1000), offset, 5, RecordState::kPaused});
+    ASSERT_TRUE(commits(coordinator->store_queue(key, true)));
+    commit("deleted", 1);
+    remove("deleted");
+    // A new owner rewrites a log that has a deletion. The first one crashes between two parts.
+    for (const auto life : {5ms, 2000ms}) {
+        const std::int64_t end = group_log().end();
+        fail_over();
+        ASSERT_TRUE(world.run_until([&] { return group_log().end() > end; }, 1s));
+        world.run_for(life);
+        settle();
+    }
+    flush();
+    world.run_for(2s);
+    EXPECT_GT(group_log().begin(), 0);
+    fail_over();
+    EXPECT_EQ(coordinator->find_queue(key)->failing(), kParked);
+    EXPECT_EQ(coordinator->find_queue(key)->start(), 0);
+
+    EXPECT_TRUE(coordinator->has_room_to_park(key));
+    const Budget::Weight others{38 << 20, 38 << 20};
+    budget.change("s", {}, others);
+    EXPECT_FALSE(coordinator->has_room_to_park(key));
+    commit("new", 1);
+    EXPECT_EQ(last_code, Code::kNone);
+    budget.change("s", others, {});
+}
+
 TEST_F(CoordinatorTest, IdleOffsetsLeaveRoomForMembersAndIdsAndWarnFirst) {
     commit("old", 1);
     Budget::Weight idle;

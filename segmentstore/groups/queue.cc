@@ -9,6 +9,8 @@
 namespace millrace::kafka::groups {
 namespace {
 
+constexpr std::size_t kParkedInPartMax = 8192;
+
 // The decoder refuses a longer range.
 bool may_join(const Mark& mark, std::int64_t first, std::int64_t end) {
     return mark.state == RecordState::kFinished || end - first <= kWindowRecordsMax;
@@ -117,7 +119,7 @@ std::int64_t Queue::next_unfinished(std::int64_t from) const {
 }
 
 std::int64_t Queue::start() const {
-    std::int64_t lowest = next_unfinished(0);
+    std::int64_t lowest = std::min(next_unfinished(0), parked_.lowest_offset());
     for (const auto& [key, one] : backlogs_) lowest = std::min(lowest, one.first);
     return lowest;
 }
@@ -144,6 +146,47 @@ void Queue::set_backlog(std::uint64_t key, const Backlog& backlog) {
     }
 }
 
+void Queue::park(const ParkedRecord& record) {
+    put_parked(record);
+    change_.parked.push_back({record.key, record.offset, record.deliveries, record.state});
+}
+
+bool Queue::unpark(const ParkedRecord& record, const Run& run) {
+    park({record.key, record.offset, 0, RecordState::kFinished});
+    if (mark_at(run.first).state != RecordState::kFinished) return false;
+    write(run);
+    return true;
+}
+
+void Queue::put_parked(const ParkedRecord& record) {
+    if (const ParkedRecord* const old = parked_.find(record.key, record.offset)) {
+        count({old->state, old->deliveries}, -1);
+        parked_.erase(record);
+    }
+    if (record.state == RecordState::kFinished) return;
+    count({record.state, record.deliveries}, 1);
+    parked_.insert(record);
+}
+
+RecordSpan Queue::forget_parked_before(std::int64_t offset) {
+    const RecordSpan span = cut_parked(offset);
+    if (span.records == 0) return span;
+    std::erase_if(change_.parked, [offset](const ParkedRecord& one) {
+        return one.offset < offset && one.state != RecordState::kFinished;
+    });
+    change_.parked_from = std::max(change_.parked_from, offset);
+    return span;
+}
+
+RecordSpan Queue::cut_parked(std::int64_t offset) {
+    RecordSpan span{INT64_MAX};
+    parked_.erase_before(offset, [&](const ParkedRecord& one) {
+        count({one.state, one.deliveries}, -1);
+        span = {std::min(span.first, one.offset), std::max(span.end, one.offset + 1), span.records + 1};
+    });
+    return span;
+}
+
 void Queue::remember_dead(DeadRange range) {
     if (!has_accounts_) return;
     add_dead_range(dead_, range);
@@ -159,8 +202,7 @@ void Queue::forget_dead_before(std::int64_t offset) {
 
 std::size_t Queue::weight() const {
     if (!exists()) return 0;
-    return kQueueWeight + head_->topic.size() + head_->partition.size() + runs_.size() * kRunWeight +
-           static_cast<std::size_t>(failed_) * kFailedWeight + backlogs_.size() * kBacklogWeight +
+    return kQueueWeight + head_->topic.size() + head_->partition.size() + runs_.size() * kRunWeight + parked_weight() +
            dead_.size() * sizeof(DeadRange);
 }
 
@@ -169,11 +211,25 @@ Change Queue::take_change() {
 }
 
 Change Queue::whole() const {
-    Change change{.replaces = exists(), .queue = {head_}};
+    // A crash may come before the last part, and the earlier changes must then still give the parked records.
+    Change change{.replaces = exists() && (parked_.empty() || MR_MUTANT("queues.rewrite_drops_parked")),
+                  .queue = {head_}};
     for (const auto& [end, run] : runs_) change.queue.ranges.push_back(run);
     if (has_accounts_) change.queue.account = account_;
     change.queue.backlogs = backlogs_;
     change.queue.dead = dead_;
+    return change;
+}
+
+Change Queue::next_parked_part(ParkedRecord& place) const {
+    Change change;
+    std::vector<ParkedRecord>& part = change.queue.parked;
+    const auto add = [&part](const ParkedRecord& one) {
+        part.push_back(one);
+        return part.size() < kParkedInPartMax;
+    };
+    parked_.visit(add, place);
+    if (!part.empty()) place = {part.back().key, part.back().offset + 1};
     return change;
 }
 
@@ -200,6 +256,8 @@ void Queue::apply(const Change& change) {
     }
     cut_dead_ranges(dead_, change.queue.dead_from);
     for (const DeadRange& range : change.queue.dead) add_dead_range(dead_, range);
+    if (change.queue.parked_from > 0) cut_parked(change.queue.parked_from);
+    for (const ParkedRecord& one : change.queue.parked) put_parked(one);
 }
 
 }  // namespace millrace::kafka::groups

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The durable progress of one share group in one partition, as runs of offsets with the same mark. An offset outside
-// all runs has never been delivered, and neither have the records of a backlog, which lie under finished runs.
+// all runs has never been delivered, and neither have the records of a backlog. Those lie under finished runs, and so
+// do the parked records.
 // A Window has the rules, and a new object stands for a queue that does not exist.
 // Pure; the caller must store take_change() before a client sees the result of a step.
 #pragma once
@@ -15,6 +16,7 @@
 
 #include "segmentstore/groups/change.h"
 #include "segmentstore/groups/group_settings.h"
+#include "segmentstore/groups/parked_records.h"
 
 namespace millrace::kafka::groups {
 
@@ -23,8 +25,7 @@ struct Context;
 // This includes what the port keeps for a queue, apart from the records of its window.
 inline constexpr std::size_t kQueueWeight = 4096;
 inline constexpr std::size_t kRunWeight = 144;
-// The slot of a record that has failed, for which its window does not pay.
-inline constexpr std::size_t kFailedWeight = 192;
+inline constexpr std::size_t kParkedWeight = sizeof(ParkedRecord) + 2;
 inline constexpr std::size_t kBacklogWeight = 144;
 // They take at most 4 MiB, in memory and in a change.
 inline constexpr std::size_t kDeadRangesMax = 262'144;
@@ -62,7 +63,7 @@ public:
     Mark mark_at(std::int64_t offset) const;
     // Returns the runs between these offsets, cut to them.
     std::vector<Run> runs(std::int64_t first = 0, std::int64_t end = INT64_MAX) const;
-    // It passes the records of backlogs.
+    // It passes the records of backlogs, and the parked ones.
     std::int64_t next_unfinished(std::int64_t from) const;
     // All records before this offset are finished.
     std::int64_t start() const;
@@ -70,6 +71,7 @@ public:
     std::int64_t end_of_runs() const { return runs_.empty() ? 0 : runs_.rbegin()->first; }
     std::int64_t locked() const { return locked_[0] + locked_[1] + locked_[2]; }
     std::int64_t locked(LockOrder order) const { return locked_[static_cast<std::size_t>(order)]; }
+    // These four include the parked records.
     std::int64_t paused() const { return paused_; }
     std::int64_t dying() const { return dying_; }
     std::int64_t failed() const { return failed_; }
@@ -77,7 +79,7 @@ public:
     bool has_locks(std::uint64_t holder) const { return held_.contains(holder); }
 
     // Call this once feature::kQueueAccounts is allowed. Until then the account lies only in memory, and the queue has
-    // no backlogs and remembers no dead records.
+    // neither backlogs nor parked records, and remembers no dead ones.
     void store_accounts();
     bool has_accounts() const { return has_accounts_; }
     const QueueAccount& account() const { return account_; }
@@ -89,6 +91,16 @@ public:
     // REQUIRES: has_accounts().
     void set_backlog(std::uint64_t key, const Backlog& backlog);
 
+    const ParkedRecords& parked() const { return parked_; }
+    // The caller then finishes its offset. REQUIRES: has_accounts().
+    void park(const ParkedRecord& record);
+    // Gives the record its run back. Returns false if it has one already, as after an accepted loss in the log.
+    bool unpark(const ParkedRecord& record, const Run& run);
+    // Returns the records that it has forgotten.
+    RecordSpan forget_parked_before(std::int64_t offset);
+    // The part of weight() for parked records and backlogs, which outlast their workers.
+    std::size_t parked_weight() const { return parked_.size() * kParkedWeight + backlogs_.size() * kBacklogWeight; }
+
     // The dead records that a retry can bring back; ascending.
     const std::vector<DeadRange>& dead() const { return dead_; }
     void remember_dead(DeadRange range);
@@ -98,7 +110,10 @@ public:
     std::size_t weight() const;
     Time due() const { return Time::max(); }
     Change take_change();
+    // Parked records may exceed a change, so whole() lacks them. Append these parts after it, until one is empty. Other
+    // changes may come in between.
     Change whole() const;
+    Change next_parked_part(ParkedRecord& place) const;
     void apply(const Change& change);
     void resume(const Context&, std::int64_t) {}
 
@@ -108,6 +123,8 @@ private:
     void write(const Run& run);
     void overwrite(Run run);
     void count(const Mark& mark, std::int64_t records);
+    void put_parked(const ParkedRecord& record);
+    RecordSpan cut_parked(std::int64_t offset);
 
     std::optional<QueueHead> head_;
     Runs runs_;
@@ -120,6 +137,7 @@ private:
     bool has_accounts_ = false;
     QueueAccount account_;
     std::map<std::uint64_t, Backlog> backlogs_;
+    ParkedRecords parked_;
     std::vector<DeadRange> dead_;
     bool replaces_ = false;
     QueueChange change_;

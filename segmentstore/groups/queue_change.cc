@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "segmentstore/groups/queue_change.h"
 
+#include <algorithm>
+
 #include "common/base/binary.h"
 #include "common/base/varint.h"
 
@@ -12,6 +14,7 @@ constexpr std::uint8_t kRangesItem = 15;
 constexpr std::uint8_t kAccountItem = 24;
 constexpr std::uint8_t kBacklogItem = 25;
 constexpr std::uint8_t kDeadItem = 26;
+constexpr std::uint8_t kParkedItem = 27;
 // Sums of such numbers cannot overflow.
 constexpr std::int64_t kQueueCountMax = INT64_MAX / 2;
 
@@ -29,6 +32,11 @@ std::int64_t read_queue_number(BigEndianReader& in, std::int64_t highest) {
     return is_valid ? static_cast<std::int64_t>(number) : 0;
 }
 
+bool is_possible(const Mark& mark) {
+    if (mark.deliveries > 0) return mark.state != RecordState::kFinished;
+    return mark.state != RecordState::kLocked && !is_dying(mark.state);
+}
+
 void read_queue_ranges(BigEndianReader& in, std::vector<QueueRange>& ranges) {
     Mark mark{static_cast<RecordState>(read_queue_number(in, 5)),
               static_cast<std::int16_t>(read_queue_number(in, INT16_MAX))};
@@ -39,8 +47,7 @@ void read_queue_ranges(BigEndianReader& in, std::vector<QueueRange>& ranges) {
         mark.order = static_cast<LockOrder>(terms % kLockOrders);
     }
     const bool is_finished = mark.state == RecordState::kFinished;
-    const bool needs_delivery = mark.state == RecordState::kLocked || is_dying(mark.state);
-    if (mark.deliveries == 0 ? needs_delivery : is_finished) in.fail();
+    if (!is_possible(mark)) in.fail();
     std::int64_t end = 0;
     for (std::int64_t left = read_queue_number(in, INT32_MAX); left > 0 && !in.failed(); --left) {
         const std::int64_t first = end + read_queue_number(in, INT64_MAX - end);
@@ -106,7 +113,37 @@ void read_dead_ranges(BigEndianReader& in, QueueChange& change) {
     }
 }
 
+void write_parked_records(const QueueChange& change, ByteBuffer& bytes) {
+    if (change.parked_from == 0 && change.parked.empty()) return;
+    BigEndianWriter out{bytes};
+    out.u8(kParkedItem);
+    write_queue_number(bytes, change.parked_from);
+    write_queue_number(bytes, std::ssize(change.parked));
+    for (const ParkedRecord& one : change.parked) {
+        out.u64(one.key);
+        for (const std::int64_t number :
+             {one.offset, std::int64_t{one.deliveries}, static_cast<std::int64_t>(one.state)})
+            write_queue_number(bytes, number);
+    }
+}
+
+void read_parked_records(BigEndianReader& in, QueueChange& change) {
+    change.parked_from = read_queue_number(in, INT64_MAX);
+    for (std::int64_t left = read_queue_number(in, INT32_MAX); left > 0 && !in.failed(); --left) {
+        const ParkedRecord one{in.u64(), read_queue_number(in, INT64_MAX - 1),
+                               static_cast<std::int16_t>(read_queue_number(in, INT16_MAX)),
+                               static_cast<RecordState>(read_queue_number(in, 5))};
+        if (one.state == RecordState::kLocked || !is_possible({one.state, one.deliveries})) in.fail();
+        change.parked.push_back(one);
+    }
+}
+
 }  // namespace
+
+bool QueueChange::drops_keys() const {
+    return std::ranges::any_of(backlogs, [](const auto& one) { return one.second.end == 0; }) || parked_from > 0 ||
+           std::ranges::count(parked, RecordState::kFinished, &ParkedRecord::state) > 0;
+}
 
 void encode_queue_items(const QueueChange& change, ByteBuffer& bytes) {
     BigEndianWriter out{bytes};
@@ -139,6 +176,7 @@ void encode_queue_items(const QueueChange& change, ByteBuffer& bytes) {
         }
     }
     write_queue_accounts(change, bytes);
+    write_parked_records(change, bytes);
 }
 
 Decoded decode_queue_items(ByteView bytes, QueueChange& change) {
@@ -155,6 +193,8 @@ Decoded decode_queue_items(ByteView bytes, QueueChange& change) {
             read_queue_backlog(in, change);
         else if (type == kDeadItem)
             read_dead_ranges(in, change);
+        else if (type == kParkedItem)
+            read_parked_records(in, change);
         else
             return type < kQueueItem ? Decoded::kMalformed : Decoded::kNewer;
     }

@@ -14,7 +14,7 @@
 
 namespace millrace::kafka::groups {
 
-// A window has at most so many records that have not failed.
+// A window reads no further once it has so many records.
 inline constexpr std::int64_t kWindowRecordsMax = 16'384;
 
 // The numbers are stored.
@@ -77,6 +77,21 @@ struct Backlog : RecordSpan {
     bool operator==(const Backlog&) const = default;
 };
 
+using ParkedTime = std::chrono::duration<std::uint32_t, std::deci>;
+
+// An unfinished record that waits outside the window, although a finished range covers it. It is never locked. The
+// state kFinished removes it.
+struct ParkedRecord {
+    std::uint64_t key = 0;  // see Window::Slot::hash
+    std::int64_t offset = 0;
+    std::int16_t deliveries = 0;
+    RecordState state = RecordState::kWaiting;
+    // These two are not stored.
+    std::uint8_t lapses = 0;
+    ParkedTime until{0};
+    bool operator==(const ParkedRecord&) const = default;
+};
+
 // Every offset in it has had a record.
 struct DeadRange {
     std::int64_t first = 0;
@@ -98,8 +113,12 @@ struct QueueAccount {
 
 struct QueueChange {
     bool is_empty() const {
-        return !head && ranges.empty() && !account && backlogs.empty() && dead_from == 0 && dead.empty();
+        return !head && ranges.empty() && !account && backlogs.empty() && dead_from == 0 && dead.empty() &&
+               parked_from == 0 && parked.empty();
     }
+
+    // Whether it removes the hash of a key, which an erasure must not leave behind.
+    bool drops_keys() const;
 
     std::optional<QueueHead> head{};
     std::vector<QueueRange> ranges{};  // a later one overwrites an earlier one
@@ -108,6 +127,8 @@ struct QueueChange {
     std::map<std::uint64_t, Backlog> backlogs{};  // by the hashes of their keys
     std::int64_t dead_from = 0;                   // forgets the dead records before it, and precedes `dead`
     std::vector<DeadRange> dead{};
+    std::int64_t parked_from = 0;        // likewise for `parked`
+    std::vector<ParkedRecord> parked{};  // a later one replaces an earlier one
     bool operator==(const QueueChange&) const = default;
 };
 

@@ -27,8 +27,6 @@ Record Window::Slot::record() const {
 }
 
 Window::Window(Queue& queue, ShareSettings settings, Time now) : queue_{queue}, settings_{settings} {
-    failed_until_ = queue_.end_of_runs();
-    for (const auto& [key, backlog] : queue_.backlogs()) review(key);
     configure(std::move(settings));
     restart_times(now);
 }
@@ -47,7 +45,7 @@ std::size_t Window::capacity() const { return std::clamp<std::size_t>(limit_ / 2
 
 bool Window::has_room(std::size_t quarters) const {
     if (!keeps_bytes_ && sizes_ >= kWindowBytesMax) return false;
-    return counted_ < capacity() / 4 * quarters && (!keeps_bytes_ || usual_sizes_ <= limit_ / 8 * quarters);
+    return counted() < capacity() / 4 * quarters && (!keeps_bytes_ || usual_sizes_ <= limit_ / 8 * quarters);
 }
 
 // The records that must wait leave some room for those that workers can take.
@@ -59,7 +57,7 @@ bool Window::fits(const Slot& slot) const {
 std::optional<Window::Lack> Window::lacking(bool may_pay) const {
     if (!keeps_bytes_) return std::nullopt;
     const auto lack_of = [&](const Slot& slot, bool is_next) -> std::optional<Lack> {
-        if (fits(slot)) return Lack{slot.offset};
+        if (fits(slot) || !slot.is_read) return Lack{slot.offset};
         if (!is_next || !may_pay) return std::nullopt;
         return Lack{slot.offset, std::max<std::size_t>(slot.size, 1)};
     };
@@ -84,12 +82,13 @@ bool Window::offer(Read& read, std::int64_t offset, const Record& record, bool h
         if (record.key) shown_key_.key = as_text(*record.key).substr(0, kShownKeyBytes);
     }
     if (const auto found = offset < filled_ ? slots_.find(offset) : slots_.end(); found != slots_.end()) {
-        if (!found->second.bytes && !found->second.is_deleted) keep_if_useful(read, found->second, record);
+        if (!found->second.bytes && !found->second.is_deleted)
+            keep_if_useful(read, found->second, record, has_log_time);
     } else if (const Mark mark = queue_.mark_at(offset); offset < filled_ || mark.state == RecordState::kFinished) {
         filled_ = std::max(filled_, offset + 1);
         if (recall(read, offset, record)) admit(read, offset, {}, record, has_log_time);
     } else if (mark != Mark{} || !extend_backlog(read, offset, record)) {
-        if (!has_room() && !has_failed(mark)) return false;
+        if (!has_room()) return false;
         filled_ = offset + 1;
         admit(read, offset, mark, record, has_log_time);
     }
@@ -151,7 +150,7 @@ void Window::set_limit(std::size_t bytes, bool keeps_bytes) {
     // The limit follows the number of windows, which changes all the time.
     if (bytes <= limit_ && bytes >= limit_ / 4 * 3) return;
     if (std::exchange(limit_, bytes) < bytes) return;
-    while (counted_ > capacity()) forget_from(slots_.rbegin()->first);
+    while (counted() > capacity()) forget_from(slots_.rbegin()->first);
     for (auto one = slots_.rbegin(); bytes_ > limit_ / 4 * 3; ++one) drop_bytes(one->first, one->first + 1);
     chains_.rehash(0);
 }
@@ -164,6 +163,12 @@ std::optional<Queue::Run> Window::worst() const {
             (!found || run.mark.deliveries > found->mark.deliveries))
             found = run;
     }
+    queue_.parked().visit([&](const ParkedRecord& one) {
+        if (has_failed({one.state, one.deliveries}) && !is_dying(one.state) &&
+            (!found || one.deliveries > found->mark.deliveries))
+            found = {{one.offset, one.offset + 1, {one.state, one.deliveries}}, pause_end(one)};
+        return true;
+    });
     return found;
 }
 
@@ -172,8 +177,10 @@ void Window::want_key(std::int64_t offset) {
 }
 
 std::optional<std::int64_t> Window::lacking_key() const {
-    const auto found = shown_key_.is_read ? slots_.end() : slots_.find(shown_key_.offset);
-    return found == slots_.end() || found->second.is_deleted ? std::nullopt : std::optional{found->first};
+    if (shown_key_.is_read || shown_key_.offset < 0 || shown_key_.offset >= filled()) return std::nullopt;
+    const auto found = slots_.find(shown_key_.offset);
+    const bool may_exist = found == slots_.end() ? !queue_.parked().empty() : !found->second.is_deleted;
+    return may_exist ? std::optional{shown_key_.offset} : std::nullopt;
 }
 
 std::optional<std::string> Window::key_of(std::int64_t offset) const {
@@ -182,23 +189,17 @@ std::optional<std::string> Window::key_of(std::int64_t offset) const {
 
 Window::Slot& Window::add(std::int64_t offset, const Mark& mark) {
     Slot slot{.offset = offset, .deliveries = mark.deliveries, .state = mark.state};
-    if (slot.has_failed()) {
-        failed_until_ = std::max(failed_until_, offset + 1);
-        // Nothing says how its earlier locks have ended, and it gets no further try.
-        if (is_last_try(slot)) slot.lapses = 1;
-    } else {
-        ++counted_;
-    }
+    // Nothing says how its earlier locks have ended, and it gets no further try.
+    if (slot.has_failed() && is_last_try(slot.deliveries)) slot.lapses = 1;
     return slots_.emplace_hint(slots_.end(), offset, std::move(slot))->second;
 }
 
 void Window::admit(const Read& read, std::int64_t offset, const Mark& mark, const Record& record, bool has_log_time) {
     Slot& slot = add(offset, mark);
-    slot.timestamp = record.timestamp;
-    slot.has_log_time = has_log_time;
-    slot.offset_delta = record.offset_delta;
-    if (settings_.is_ordered && record.key) link(slot, key_hash(*record.key));
-    keep_if_useful(read, slot, record);
+    // Key order may begin while the record is parked.
+    slot.hash = record.key ? key_hash(*record.key) : ~static_cast<std::uint64_t>(offset);
+    if (settings_.is_ordered && record.key) link(slot, slot.hash);
+    keep_if_useful(read, slot, record, has_log_time);
 }
 
 void Window::link(Slot& slot, std::uint64_t key) {
@@ -209,7 +210,7 @@ void Window::link(Slot& slot, std::uint64_t key) {
     (slot.before != nullptr ? slot.before->behind : chain.first) = &slot;
     (slot.behind != nullptr ? slot.behind->before : chain.last) = &slot;
     if (slot.behind != nullptr) unlist(*slot.behind);
-    if (++chain.size > 1) ++followers_;
+    ++chain.size;
     review(key);
 }
 
@@ -218,7 +219,7 @@ Window::Place Window::erase(Place place) {
     unlist(slot);
     drop(slot);
     sizes_ -= slot.size;
-    if (!slot.has_failed()) --counted_;
+    set_turn(slot, kNoTurn);
     if (slot.is_isolated) --isolated_;
     needed_.erase(slot.offset);
     barriers_.erase(slot.offset);
@@ -227,10 +228,7 @@ Window::Place Window::erase(Place place) {
         const auto chain = chains_.find(*slot.key);
         (slot.before != nullptr ? slot.before->behind : chain->second.first) = slot.behind;
         (slot.behind != nullptr ? slot.behind->before : chain->second.last) = slot.before;
-        if (--chain->second.size == 0)
-            chains_.erase(chain);
-        else
-            --followers_;
+        if (--chain->second.size == 0) chains_.erase(chain);
         if (slot.behind != nullptr) list(*slot.behind);
         review(*slot.key);
     }
@@ -242,16 +240,19 @@ void Window::forget_from(std::int64_t offset) {
     filled_ = std::min(filled_, offset);
 }
 
+bool Window::must_wait(std::int64_t offset, std::uint64_t key) const {
+    const Backlog* const backlog = queue_.backlog(key);
+    return (backlog != nullptr && backlog->first <= offset) ||
+           (queue_.parked().has_before(key, offset) && !MR_MUTANT("queues.overtakes_parked")) ||
+           (is_held_ && is_held_(offset, key));
+}
+
 void Window::list(Slot& slot) {
     if (is_dying(slot.state)) dying_.insert(slot.offset);
     if (slot.state != RecordState::kWaiting || slot.is_deleted || slot.lane != kNoLane) return;
     if (slot.before != nullptr && !MR_MUTANT("queues.two_records_of_a_key")) return;
-    if (slot.key) {
-        const Backlog* const backlog = queue_.backlog(*slot.key);
-        if ((backlog != nullptr && backlog->first <= slot.offset) || (is_held_ && is_held_(slot.offset, *slot.key)))
-            return;
-    }
-    Waiting& waiting = lanes_[slot.lane = lane_of(slot)];
+    if (slot.key && must_wait(slot.offset, *slot.key)) return;
+    Waiting& waiting = lanes_[slot.lane = lane_of(slot.deliveries, slot.lapses)];
     auto& records = slot.bytes ? waiting.ready : waiting.unread;
     records.emplace_hint(records.end(), slot.offset, &slot);
     if (slot.lane == kUsual) usual_sizes_ += slot.size;
@@ -273,16 +274,22 @@ void Window::relist() {
         unlist(slot);
         list(slot);
     }
+    for (const auto& [key, backlog] : queue_.backlogs()) review(key);
+    rescan();
 }
 
 // Also lists the slot. REQUIRES: it has no bytes.
-void Window::keep_if_useful(const Read& read, Slot& slot, const Record& record) {
+void Window::keep_if_useful(const Read& read, Slot& slot, const Record& record, bool has_log_time) {
     const ByteView key = record.key.value_or(ByteView{});
     const ByteView value = record.value.value_or(ByteView{});
     const std::size_t size = key.size() + value.size() + record.headers.bytes.size();
     unlist(slot);
     sizes_ += size - std::exchange(slot.size, static_cast<std::uint32_t>(size));
     slot.headers = record.headers.count;
+    slot.timestamp = record.timestamp;
+    slot.has_log_time = has_log_time;
+    slot.offset_delta = record.offset_delta;
+    slot.is_read = true;
     // Most records fit whatever their lane, and so are listed only once.
     if (!fits(slot) || slot.has_failed()) list(slot);
     const Slot& first = slot.before == nullptr ? slot : *chains_.at(*slot.key).first;

@@ -2,7 +2,7 @@
 //
 // The unfinished records of a queue that may come next, and the rules by which they are locked and finished
 // (docs/internals/decisions/queues.md). A window is a cache: a new one reads the same records again.
-// Pure. Lifetime: the queue must exist during each call, and nothing else may change its runs or its backlogs.
+// Pure. Lifetime: the queue must exist during each call, and nothing else may change its unfinished records.
 #pragma once
 
 #include <array>
@@ -49,6 +49,13 @@ public:
         kCrashed,      // its locks keep lapsing, so it comes alone
         kNoLane,
     };
+    // Why a parked record has come back. The second and third kind have a few slots beyond the window's capacity.
+    enum Turn : std::uint8_t {
+        kWithOthers,    // it belongs in the lane kUsual
+        kAmongFailing,  // it is parked again after one try
+        kForLetter,
+        kNoTurn,
+    };
 
     struct Slot {
         // REQUIRES: it has bytes.
@@ -57,7 +64,8 @@ public:
 
         std::int64_t offset = 0;
         std::int64_t timestamp = kNoTimestamp;
-        std::optional<std::uint64_t> key{};  // its hash, in key order
+        std::uint64_t hash = 0;              // of its key, or else the complement of its offset
+        std::optional<std::uint64_t> key{};  // the same, if it is in a chain
         Slot* before = nullptr;              // the neighbours with the same key
         Slot* behind = nullptr;
         std::unique_ptr<std::byte[]> bytes{};  // key, value and headers; null if they must be read again
@@ -69,9 +77,11 @@ public:
         std::int16_t deliveries = 0;
         RecordState state = RecordState::kWaiting;
         Lane lane = kNoLane;
+        Turn turn = kNoTurn;
         std::uint8_t lapses = 0;   // since its last release; it is not stored
         bool is_isolated = false;  // it was locked in the lane kCrashed
         bool has_log_time = false;
+        bool is_read = false;     // otherwise its size and its timestamp are unknown
         bool is_deleted = false;  // only its lock or its dead letter is left
     };
     // Ascending. The pointers are valid until the window changes.
@@ -103,9 +113,9 @@ public:
         std::size_t unpaid_bytes = 0;  // above 0 if only a read that has paid for them helps
     };
 
-    // Each unfinished record before this offset is in the window, or in a backlog.
+    // Each unfinished record before this offset is in the window, in a backlog, or parked.
     std::int64_t filled() const { return queue_.next_unfinished(filled_); }
-    // Whether it uses less than so many quarters of its limits. Records that have failed do not count.
+    // Whether it uses less than so many quarters of its limits.
     bool has_room(std::size_t quarters = 4) const;
     // Where a read must begin that brings a record for a worker, before filled().
     std::optional<Lack> lacking(bool may_pay = true) const;
@@ -120,8 +130,7 @@ public:
     // Slots take up to half of `bytes`, and their records three quarters. Without `keeps_bytes`, the window only serves
     // a status.
     void set_limit(std::size_t bytes, bool keeps_bytes);
-    // Without the slots of records that have failed, for which the queue pays.
-    std::size_t weight() const { return counted_ * kSlotWeight + bytes_; }
+    std::size_t weight() const { return slots_.size() * kSlotWeight + bytes_; }
     std::size_t size() const { return slots_.size(); }
 
     // The unfinished record with the most deliveries, if one has failed.
@@ -134,8 +143,6 @@ public:
 
     // ---- window_backlogs.cc: the keys with more records than the window keeps ----
 
-    // If the window is full and has nothing for a worker, it moves the later records of each key into its backlog.
-    void make_room();
     // Whether more reads could still bring a record for a worker.
     bool may_find_more(std::int64_t partition_end) const;
     void end_read(const Read& read);
@@ -150,16 +157,27 @@ public:
     };
     // The keys with unfinished records before `end`. REQUIRES: key order.
     Keys unfinished_keys(std::int64_t end) const;
-    // The record behind which most others wait, and their number; or null.
-    std::pair<const Slot*, std::size_t> blocker() const;
+    // The offset of the record behind which most others wait, or -1; and their number.
+    std::pair<std::int64_t, std::size_t> blocker() const;
+
+    // ---- window_parking.cc: the records that wait outside the window ----
+
+    // If the window is full and has nothing for a worker, it moves the records that must wait into backlogs, or parks
+    // them. It then brings back the parked records whose turn has come. Call it after each change, and at unpark_at().
+    void make_room(Time now);
+    Time unpark_at() const;
+    struct Memory {
+        bool has_spare = true;  // otherwise the queue forgets its oldest dead records
+        bool may_park = true;
+    };
+    void set_memory(Memory memory) { memory_ = memory; }
+    // Whether new records wait, because the window is full and cannot park.
+    bool has_too_many_failed() const;
 
     // ---- window_locks.cc: the rules ----
 
     // A lock that was given in another order may have overtaken any record, so none is ready until it ends.
     bool awaits_older_locks() const { return settings_.is_ordered && queue_.locked(order()) < queue_.locked(); }
-    // Without spare memory, the queue forgets its oldest dead records, and lets no more records fail if many have.
-    void set_spare_memory(bool has_spare) { has_spare_memory_ = has_spare; }
-    bool has_too_many_failed() const;
     // How many records could be locked now.
     std::size_t ready() const;
     // Like ready(), but with the records that lack their bytes, beyond the limit on locks, and without failing ones.
@@ -192,7 +210,7 @@ public:
     // The oldest dying records, with or without their bytes. Only the first may exceed `bytes_max`.
     Slots dying(std::size_t bytes_max) const;
     // Finishes a dying record, once its letter is stored.
-    void bury(std::int64_t offset);
+    void bury(std::int64_t offset, std::uint64_t hash);
     // The partition has lost all records before `start`.
     void truncate(std::int64_t start);
     // Counts unfinished records as dead that a deletion has taken. The window does so itself for those that it knows.
@@ -215,6 +233,13 @@ private:
         std::map<std::int64_t, const Slot*> unread;  // they would be ready with their bytes
         std::int64_t turn = 0;                       // the next reply begins here, or else at the oldest
     };
+    struct Turns {
+        std::set<std::pair<std::int64_t, std::uint64_t>> due;  // the offsets and keys of the next records
+        std::int64_t next = 0;                                 // the next scan begins at this offset
+        Time scan_at{0};                                       // it would find nothing before
+        Time rests_until{0};
+        std::size_t slots = 0;
+    };
     struct ShownKey {
         std::int64_t offset = -1;
         bool is_read = false;
@@ -223,6 +248,7 @@ private:
     using Place = std::map<std::int64_t, Slot>::iterator;
 
     std::size_t capacity() const;
+    std::size_t counted() const { return slots_.size() - turns_[kAmongFailing].slots - turns_[kForLetter].slots; }
     Slot& add(std::int64_t offset, const Mark& mark);
     void admit(const Read& read, std::int64_t offset, const Mark& mark, const Record& record, bool has_log_time);
     void link(Slot& slot, std::uint64_t key);
@@ -233,8 +259,10 @@ private:
     void list(Slot& slot);
     void unlist(Slot& slot);
     void relist();
+    // Whether the record waits for a backlog, a parked record or another partition.
+    bool must_wait(std::int64_t offset, std::uint64_t key) const;
     bool fits(const Slot& slot) const;
-    void keep_if_useful(const Read& read, Slot& slot, const Record& record);
+    void keep_if_useful(const Read& read, Slot& slot, const Record& record, bool has_log_time);
     void drop(Slot& slot);
     // Finishes the deleted records between the offsets that are neither locked nor dying.
     void finish_deleted(std::int64_t first, std::int64_t end);
@@ -242,19 +270,41 @@ private:
 
     void follow_order(bool has_changed);
     std::size_t share_of_key() const;
+    void make_backlogs();
     void set_backlog(std::uint64_t key, Backlog backlog);
+    // Call this when the first record of the key's chain may have become ready.
+    void free_key(std::uint64_t key);
     // Call this after a change of the key's chain.
     void review(std::uint64_t key);
     // Both return whether the record has moved: into its key's backlog, or out of it.
     bool extend_backlog(Read& read, std::int64_t offset, const Record& record);
     bool recall(Read& read, std::int64_t offset, const Record& record);
 
+    bool may_park() const;
+    std::size_t turns_max() const;
+    Turn turn_of(const ParkedRecord& record) const;
+    Time pause_end(const ParkedRecord& record) const;
+    void set_turn(Slot& slot, Turn turn);
+    // Does nothing if the slot must stay.
+    void park(Slot& slot);
+    // Call this when these records have lost their locks.
+    void park_failed(std::int64_t first, std::int64_t end);
+    void unpark(ParkedRecord record, Turn turn, Time now);
+    // Whether it waits for nothing but its pause.
+    bool may_come(const ParkedRecord& record);
+    // Call schedule() when one record may have become free, and rescan() when any may have.
+    void schedule(const ParkedRecord& record);
+    void rescan();
+    Time next_scan(Turn turn) const;
+    void scan(Turn turn, Time now);
+    void unpark_due(Turn turn, Time now);
+
     void change(const Queue::Run& run);
     void fail(const Queue::Run& run, Outcome outcome, Time now);
-    bool is_last_try(const Slot& slot) const;
+    bool is_last_try(int deliveries) const;
     // From so many deliveries on, a record comes in smaller replies.
     int small_replies_from() const;
-    Lane lane_of(const Slot& slot) const;
+    Lane lane_of(int deliveries, int lapses) const;
     std::size_t room_in(Lane lane) const;
     // The record whose turn it is, before the barrier; or the end.
     std::map<std::int64_t, const Slot*>::const_iterator next_in(const std::map<std::int64_t, const Slot*>& records,
@@ -281,24 +331,24 @@ private:
     std::set<std::int64_t> barriers_;
     // The backlogs that have the first unfinished record of their key, by their first offsets.
     std::set<std::pair<std::int64_t, std::uint64_t>> due_backlogs_;
+    std::array<Turns, kNoTurn> turns_;
+    std::int64_t unreached_ = INT64_MAX;  // a parked record at this offset waits for filled()
     std::function<bool(std::int64_t, std::uint64_t)> is_held_;
     ShownKey shown_key_;
     std::int64_t filled_ = 0;
-    std::size_t counted_ = 0;    // the slots of records that have not failed
-    std::size_t followers_ = 0;  // the slots behind another one of their key
     std::size_t bytes_ = 0;
     std::size_t sizes_ = 0;        // also of the records without bytes
     std::size_t usual_sizes_ = 0;  // likewise, in the lane kUsual
     std::size_t limit_ = kWindowBytesMax;
     bool keeps_bytes_ = true;
-    bool has_spare_memory_ = true;
-    std::int64_t failed_until_ = 0;  // no later record has failed
+    Memory memory_;
     std::size_t failing_ready_ = 0;
     std::size_t small_reply_ = 256;  // it halves with each such reply, and grows with each accepted record
     int usual_replies_owed_ = 0;     // before the next one with failing records
     std::size_t isolated_ = 0;       // see Slot::is_isolated
     std::size_t isolated_max_ = 1;
     Time due_ = Time::max();
+    Time restarted_at_{0};
 };
 
 }  // namespace millrace::kafka::groups

@@ -4,6 +4,7 @@
 // stores the span in which they are not. So neither the slots nor the runs grow with a backlog.
 #include <algorithm>
 
+#include "common/runtime/mutant.h"
 #include "segmentstore/groups/window.h"
 
 namespace millrace::kafka::groups {
@@ -11,6 +12,12 @@ namespace {
 
 // Each record of a key takes a round trip, so one read for so many costs little.
 constexpr std::size_t kRecalledMax = 64;
+// Fewer records take less memory if they are parked.
+constexpr std::size_t kBacklogRecordsMin = 8;
+// They must fit into one change.
+constexpr std::size_t kBacklogsMax = 65'536;
+// No node lists more for its whole group.
+constexpr std::size_t kParkedKeysListedMax = 100'000;
 
 }  // namespace
 
@@ -33,47 +40,65 @@ std::size_t Window::share_of_key() const {
 void Window::set_backlog(std::uint64_t key, Backlog backlog) {
     if (const Backlog* const old = queue_.backlog(key)) due_backlogs_.erase({old->first, key});
     queue_.set_backlog(key, backlog);
+    free_key(key);
+}
+
+void Window::free_key(std::uint64_t key) {
     review(key);
     if (const auto chain = chains_.find(key); chain != chains_.end()) list(*chain->second.first);
 }
 
 void Window::review(std::uint64_t key) {
+    if (const ParkedRecord* const parked = queue_.parked().next_of(key)) schedule(*parked);
     const Backlog* const backlog = queue_.backlog(key);
     if (backlog == nullptr) return;
-    if (const auto chain = chains_.find(key); chain == chains_.end() || chain->second.first->offset >= backlog->first)
+    const auto chain = chains_.find(key);
+    if ((chain == chains_.end() || chain->second.first->offset >= backlog->first) &&
+        !(settings_.is_ordered && queue_.parked().has_before(key, backlog->first)))
         due_backlogs_.emplace(backlog->first, key);
     else
         due_backlogs_.erase({backlog->first, key});
 }
 
-void Window::make_room() {
-    if (!queue_.has_accounts() || !keeps_bytes_ || followers_ == 0 || has_room() || !lanes_[kUsual].is_empty()) return;
+void Window::make_backlogs() {
     const std::size_t share = share_of_key();
+    const ParkedRecords& parked = queue_.parked();
+    const auto kept_of = [&](const Slot& first) { return parked.has_before(first.hash, first.offset) ? 0 : share; };
     // The order of a hash map must not reach the log.
     std::map<std::int64_t, std::uint64_t> long_chains;
     for (const auto& [key, chain] : chains_) {
-        if (chain.size > share) long_chains.emplace(chain.first->offset, key);
+        if (chain.size > kept_of(*chain.first)) long_chains.emplace(chain.first->offset, key);
     }
     for (const auto& [oldest_offset, key] : long_chains) {
-        const Chain& chain = chains_.at(key);
+        const Chain chain = chains_.at(key);
         const Backlog* const old = queue_.backlog(key);
-        if (old != nullptr && chain.last->offset >= old->first) continue;
+        if (old != nullptr ? chain.last->offset >= old->first
+                           : !may_park() || queue_.backlogs().size() >= kBacklogsMax ||
+                                 chain.size + parked.count(key, kBacklogRecordsMin) < kBacklogRecordsMin)
+            continue;
         Backlog backlog = old != nullptr ? *old : Backlog{{0, chain.last->offset + 1}};
-        const std::size_t before = chain.size;
-        for (; chain.size > share; ++backlog.records) {
-            const Slot& slot = *chain.last;
-            if (slot.state != RecordState::kWaiting || slot.has_failed() || slot.offset < queue_.account().ordered_from)
+        const std::int64_t before = backlog.records;
+        const Slot* slot = chain.last;
+        for (std::size_t left = chain.size - kept_of(*chain.first); left > 0; --left, ++backlog.records) {
+            // A parked record in the span would come twice.
+            if (slot->state != RecordState::kWaiting || slot->has_failed() ||
+                slot->offset < queue_.account().ordered_from ||
+                (parked.next_of(key, slot->offset) != nullptr && !MR_MUTANT("queues.parked_in_backlog")))
                 break;
-            backlog.first = slot.offset;
+            backlog.first = std::exchange(slot, slot->before)->offset;
             finish(backlog.first, backlog.first + 1);
         }
-        if (chain.size < before) set_backlog(key, backlog);
+        if (backlog.records > before) set_backlog(key, backlog);
     }
 }
 
 bool Window::may_find_more(std::int64_t partition_end) const {
-    if (!due_backlogs_.empty()) return true;
-    return filled() < partition_end && (counted_ < capacity() || (queue_.has_accounts() && followers_ > 0));
+    if (!due_backlogs_.empty() || !turns_[kWithOthers].due.empty() ||
+        next_scan(kWithOthers) <= turns_[kWithOthers].rests_until)
+        return true;
+    // The oldest record keeps its slot.
+    const bool may_make_room = may_park() && static_cast<std::int64_t>(counted()) > queue_.locked() + 1;
+    return filled() < partition_end && (counted() < capacity() || may_make_room);
 }
 
 bool Window::extend_backlog(Read& read, std::int64_t offset, const Record& record) {
@@ -99,7 +124,7 @@ bool Window::recall(Read& read, std::int64_t offset, const Record& record) {
     const auto chain = chains_.find(key);
     const bool is_wanted = due_backlogs_.contains({found->first, key})
                                ? has_room() || lanes_[kUsual].is_empty()
-                               : has_room() && chain->second.size < share_of_key();
+                               : has_room() && chain != chains_.end() && chain->second.size < share_of_key();
     Backlog backlog = *found;
     if (is_wanted && keeps_bytes_) {
         backlog.first = offset + 1;
@@ -146,19 +171,33 @@ Window::Keys Window::unfinished_keys(std::int64_t end) const {
             keys.firsts.emplace_back(chain.first->offset, key);
     }
     keys.firsts.insert(keys.firsts.end(), due_backlogs_.begin(), due_backlogs_.lower_bound({end, 0}));
+    std::size_t left = kParkedKeysListedMax;
+    std::optional<std::uint64_t> last;
+    queue_.parked().visit([&](const ParkedRecord& one) {
+        if (std::exchange(last, one.key) == one.key || one.offset >= end) return true;
+        keys.firsts.emplace_back(one.offset, one.key);
+        return --left > 0;
+    });
+    if (left == 0) keys.known_until = std::min(keys.known_until, queue_.parked().lowest_offset());
     std::ranges::sort(keys.firsts);
     return keys;
 }
 
-std::pair<const Window::Slot*, std::size_t> Window::blocker() const {
+std::pair<std::int64_t, std::size_t> Window::blocker() const {
     if (const auto held = barriers_.empty() ? slots_.end() : slots_.find(*barriers_.begin()); held != slots_.end())
-        return {&held->second, static_cast<std::size_t>(std::distance(held, slots_.end()) - 1)};
-    std::pair<const Slot*, std::size_t> most{};
-    for (const auto& [key, chain] : chains_) {
+        return {held->first, static_cast<std::size_t>(std::distance(held, slots_.end()) - 1)};
+    std::pair<std::int64_t, std::size_t> most{-1, 0};
+    const auto consider = [&](std::uint64_t key, std::int64_t first, std::size_t slots) {
         const Backlog* const backlog = queue_.backlog(key);
-        const std::size_t behind = chain.size - 1 + static_cast<std::size_t>(backlog != nullptr ? backlog->records : 0);
-        if (behind > most.second || (behind == most.second && behind > 0 && chain.first->offset < most.first->offset))
-            most = {chain.first, behind};
+        if (const ParkedRecord* const parked = queue_.parked().next_of(key)) first = std::min(first, parked->offset);
+        const std::size_t behind = slots + queue_.parked().count(key) - 1 +
+                                   static_cast<std::size_t>(backlog != nullptr ? backlog->records : 0);
+        if (behind > most.second || (behind == most.second && first < most.first)) most = {first, behind};
+    };
+    for (const auto& [key, chain] : chains_) consider(key, chain.first->offset, chain.size);
+    for (const auto& [key, backlog] : queue_.backlogs()) {
+        if (settings_.is_ordered && !chains_.contains(key) && queue_.parked().has_before(key, backlog.first))
+            consider(key, backlog.first, 0);
     }
     return most;
 }

@@ -26,7 +26,7 @@ void Window::count_dead(std::int64_t records) {
 
 void Window::finish_dead(std::int64_t first, std::int64_t end) {
     count_dead(end - first);
-    if (queue_.dead().size() >= (has_spare_memory_ ? kDeadRangesMax : kDeadRangesAnyway))
+    if (queue_.dead().size() >= (memory_.has_spare ? kDeadRangesMax : kDeadRangesAnyway))
         queue_.forget_dead_before(queue_.dead()[kForgottenAtOnce].first);
     queue_.remember_dead({first, end});
     finish(first, end);
@@ -66,7 +66,8 @@ Window::Slots Window::dying(std::size_t bytes_max) const {
     return slots;
 }
 
-void Window::bury(std::int64_t offset) {
+void Window::bury(std::int64_t offset, std::uint64_t hash) {
+    if (const ParkedRecord* const parked = queue_.parked().find(hash, offset)) unpark(*parked, kNoTurn, Time{0});
     if (is_dying(queue_.mark_at(offset).state)) finish_dead(offset, offset + 1);
 }
 
@@ -74,6 +75,10 @@ void Window::truncate(std::int64_t start) {
     Read read;
     pass(read, start);
     queue_.forget_dead_before(start);
+    if (const RecordSpan parked = queue_.forget_parked_before(start); parked.records > 0) {
+        lose(parked);
+        relist();
+    }
     for (auto next = queue_.backlogs().begin(); next != queue_.backlogs().end();) {
         auto [key, backlog] = *next++;
         if (backlog.first >= start) continue;

@@ -19,8 +19,6 @@ constexpr Time kFirstFailingPause{1000};
 constexpr Time kStaggerMax{30'000};
 // A failing record may take long each time, so most replies belong to the others.
 constexpr int kUsualRepliesForEachFailing = 16;
-// So many records of a queue may fail, however short memory is.
-constexpr std::int64_t kFailedAnyway = 256;
 
 bool has_time(RecordState state) { return state == RecordState::kLocked || state == RecordState::kPaused; }
 
@@ -33,29 +31,24 @@ LockOrder Window::order() const {
 
 Time Window::length_of(const Mark& lock) const { return std::max<Time>(lock.length, settings_.lock); }
 
-bool Window::has_too_many_failed() const { return !has_spare_memory_ && queue_.failed() > kFailedAnyway; }
+std::int64_t Window::barrier() const { return barriers_.empty() ? INT64_MAX : *barriers_.begin(); }
 
-std::int64_t Window::barrier() const {
-    return std::min(barriers_.empty() ? INT64_MAX : *barriers_.begin(),
-                    has_too_many_failed() ? failed_until_ : INT64_MAX);
-}
-
-bool Window::is_last_try(const Slot& slot) const {
-    return settings_.delivery_limit > 0 && slot.deliveries + 1 >= settings_.delivery_limit;
+bool Window::is_last_try(int deliveries) const {
+    return settings_.delivery_limit > 0 && deliveries + 1 >= settings_.delivery_limit;
 }
 
 int Window::small_replies_from() const {
     return settings_.delivery_limit == 0 ? kUsualDeliveryLimit : std::max(2, (settings_.delivery_limit + 1) / 2);
 }
 
-Window::Lane Window::lane_of(const Slot& slot) const {
-    if (slot.deliveries == 0) return kUsual;
-    if (slot.lapses >= (is_last_try(slot) ? 1 : 2) && !MR_MUTANT("queues.crash_in_company")) return kCrashed;
-    return slot.deliveries >= std::min<int>(small_replies_from(), kUsualDeliveryLimit) ? kFailedOften : kUsual;
+Window::Lane Window::lane_of(int deliveries, int lapses) const {
+    if (deliveries == 0) return kUsual;
+    if (lapses >= (is_last_try(deliveries) ? 1 : 2) && !MR_MUTANT("queues.crash_in_company")) return kCrashed;
+    return deliveries >= std::min<int>(small_replies_from(), kUsualDeliveryLimit) ? kFailedOften : kUsual;
 }
 
 bool Window::travels_alone(const Slot& slot) const {
-    return slot.lane == kCrashed || (slot.lane == kFailedOften && is_last_try(slot));
+    return slot.lane == kCrashed || (slot.lane == kFailedOften && is_last_try(slot.deliveries));
 }
 
 // One process may hold the records of several replies, so a reply of its own does not isolate a record.
@@ -170,7 +163,6 @@ std::vector<QueueRange> Window::lock(const Slots& slots, std::uint64_t holder, T
 void Window::change(const Queue::Run& run) {
     queue_.put(run);
     if (has_time(run.mark.state)) due_ = std::min(due_, run.until);
-    if (has_failed(run.mark)) failed_until_ = std::max(failed_until_, run.end);
     const bool locks = run.mark.state == RecordState::kLocked;
     bool has_deleted = false;
     for (auto one = slots_.lower_bound(run.first); one != slots_.end() && one->first < run.end; ++one) {
@@ -179,10 +171,8 @@ void Window::change(const Queue::Run& run) {
         slot.is_isolated = locks && (slot.is_isolated || slot.lane == kCrashed);
         if (slot.is_isolated) ++isolated_;
         unlist(slot);
-        if (!slot.has_failed()) --counted_;
         slot.state = run.mark.state;
         slot.deliveries = run.mark.deliveries;
-        if (!slot.has_failed()) ++counted_;
         if (locks ? slot.size > kKeptAfterDelivery : slot.state == RecordState::kPaused && bytes_ > limit_ / 4)
             drop(slot);
         if (!locks) needed_.erase(slot.offset);
@@ -191,6 +181,7 @@ void Window::change(const Queue::Run& run) {
         list(slot);
     }
     if (has_deleted) finish_deleted(run.first, run.end);
+    if (!locks) park_failed(run.first, run.end);
 }
 
 std::int64_t Window::settle(std::uint64_t holder, std::int64_t first, std::int64_t end, Outcome outcome, Time now,
@@ -236,7 +227,7 @@ void Window::fail(const Queue::Run& run, Outcome outcome, Time now) {
         if (outcome == Outcome::kRelease) slot.lapses = 0;
         if (outcome != Outcome::kLapse) continue;
         if (slot.lapses < 2) ++slot.lapses;
-        has_crashed = has_crashed || lane_of(slot) == kCrashed;
+        has_crashed = has_crashed || lane_of(slot.deliveries, slot.lapses) == kCrashed;
     }
     if (has_crashed) isolated_max_ = 1;
     // The records of other partitions have lapsed in the same crash, and would run beside this one until they die.
@@ -275,6 +266,7 @@ void Window::expire(Time now) {
 }
 
 void Window::restart_times(Time now) {
+    restarted_at_ = now;
     due_ = Time::max();
     for (Queue::Run& run : queue_.runs()) {
         if (!has_time(run.mark.state)) continue;

@@ -24,6 +24,17 @@ void store_queue_change(Change change, ByteBuffer& log) {
     if (!change.is_empty()) encode_change(change, log);
 }
 
+// With `is_cut`, a crash comes before the parked records are appended.
+void rewrite_queue(const Queue& queue, ByteBuffer& log, bool is_cut = false) {
+    if (!is_cut) log.clear();
+    store_queue_change(queue.whole(), log);
+    for (ParkedRecord place; !is_cut;) {
+        Change part = queue.next_parked_part(place);
+        if (part.is_empty()) break;
+        store_queue_change(std::move(part), log);
+    }
+}
+
 void load_queue(ByteView log, Queue& queue) {
     queue = {};
     for (Change change; !log.empty(); queue.apply(change)) log = log.subspan(decode_change(log, change).value());
@@ -49,14 +60,12 @@ public:
             if (kind == 15 && deletes_) remove();
             if (kind == 16) write_letters(random_.one_in(2));
             if (kind == 17) window_->set_limit(500 + below(random_.one_in(4) ? 30'000 : 6000), !random_.one_in(4));
+            if (kind == 17) window_->set_memory({.may_park = !random_.one_in(4)});
             if (kind == 20 && reconfigures_ && random_.one_in(4)) configure();
             if (kind == 21 && random_.one_in(6)) retry();
             store();
             if (kind == 18) fail_over();
-            if (kind == 19) {
-                log_.clear();
-                store_queue_change(queue_.whole(), log_);
-            }
+            if (kind == 19) rewrite_queue(queue_, log_, random_.one_in(2));
             compare();
         }
         drain();
@@ -73,6 +82,7 @@ private:
         Time until{0};
         bool is_deleted = false;
         bool may_return = false;  // by a retry
+        bool was_parked = false;
     };
 
     std::uint64_t below(std::uint64_t bound) { return random_.between(0, bound); }
@@ -82,6 +92,14 @@ private:
     static bool is_open(const Entry& one) {
         return one.mark.state == kLocked || is_dying(one.mark.state) ||
                (one.mark.state != kFinished && !one.is_deleted);
+    }
+    // The pause of a parked record ends only when its turn comes.
+    bool is_waiting(const Entry& one) const {
+        return one.mark.state == kWaiting || (one.mark.state == kPaused && one.until <= now_);
+    }
+    bool is_stuck(const Entry& one) const { return one.key && stuck_keys_.contains(*one.key); }
+    static std::uint64_t hash_of(std::int64_t offset, const Entry& one) {
+        return one.key ? key_hash(as_bytes(*one.key)) : ~static_cast<std::uint64_t>(offset);
     }
     Time pause_of(const Entry& one) const {
         const int count = std::min<int>(one.mark.deliveries, 10);
@@ -105,11 +123,15 @@ private:
         settings_.is_ordered = !random_.one_in(4);
         settings_.lock = Time{1000 + 500 * below(2)};
         window_->configure(settings_);
+        // After a failover, the pause of a parked record follows the present settings.
+        for (auto& [offset, one] : list_) {
+            if (queue_.parked().find(hash_of(offset, one), offset) != nullptr) one.until = now_;
+        }
     }
     // The gaps stand for markers, aborted records and recoveries.
     void append() {
         for (std::uint64_t left = random_.one_in(8) ? 8 : 1; left > 0; --left) {
-            Entry& one = list_[end_] = {std::to_string(random_.one_in(2) ? 0 : below(5)),
+            Entry& one = list_[end_] = {std::to_string(random_.one_in(2) ? 0 : below(keys_)),
                                         std::to_string(end_) + std::string(below(3) * 600, '.')};
             if (random_.one_in(8)) one.key.reset();
             end_ += random_.one_in(30) ? std::int64_t{1} << 33 : random_.one_in(4) ? 3 : 1;
@@ -131,7 +153,7 @@ private:
         window_->end_read(read);
     }
     void read() {
-        window_->make_room();
+        window_->make_room(now_);
         const auto lack = random_.one_in(3) ? std::nullopt : window_->lacking();
         read_at(lack ? lack->offset : window_->filled(), lack && lack->unpaid_bytes > 0);
     }
@@ -147,7 +169,7 @@ private:
                 const std::int64_t offset = walk.header().base_offset + record.offset_delta;
                 Entry& one = list_.at(offset);
                 expect(as_text(*record.value) == one.value && record.timestamp == offset, "another record", offset);
-                expect(one.mark.state == kWaiting && !one.is_deleted, "a record that is not ready", offset);
+                expect(is_waiting(one) && !one.is_deleted, "a record that is not ready", offset);
                 expect(settings_.delivery_limit < 3 || one.mark.deliveries + 1 < settings_.delivery_limit ||
                            slots.size() == 1,
                        "a last delivery in company", offset);
@@ -194,7 +216,7 @@ private:
     void settle(std::uint64_t holder, Outcome outcome) {
         const Time pause{outcome == Outcome::kUndelivered ? 300 * below(2) : 0};
         for (auto& [offset, one] : list_) {
-            if (random_.one_in(2) || (one.key == stuck_key_ && stuck_key_)) continue;
+            if (random_.one_in(2) || is_stuck(one)) continue;
             const bool holds = one.mark.holder == holder;
             expect(window_->settle(holder, offset, offset + 1, outcome, now_, pause) == (holds ? 1 : 0),
                    "another holder", offset);
@@ -214,6 +236,10 @@ private:
     void remove() {
         const std::int64_t start = random_.one_in(3) ? std::min(queue_.start() + 3, end_) : 0;
         for (auto& [offset, one] : list_) one.is_deleted |= start > 0 ? offset < start : random_.one_in(16);
+        for (auto& [offset, one] : list_) {
+            // The letter about the range stands for it.
+            if (offset < start && queue_.parked().find(hash_of(offset, one), offset) != nullptr) one.mark = {};
+        }
         start > 0 ? window_->truncate(start) : window_->drop_bytes();
     }
     void write_letters(bool succeeds) {
@@ -226,10 +252,12 @@ private:
             expect(one.is_deleted ? slot->is_deleted : as_text(*slot->record().value) == one.value, "another letter",
                    slot->offset);
         }
+        // A write takes time.
+        if (random_.one_in(4)) window_->make_room(now_);
         if (!succeeds) return;
         window_->bury_lost(queue_.account().lost);
         for (const std::int64_t offset : offsets) {
-            window_->bury(offset);
+            window_->bury(offset, hash_of(offset, list_.at(offset)));
             die(list_.at(offset));
         }
     }
@@ -259,11 +287,18 @@ private:
     void compare() {
         std::int64_t locked = 0;
         const std::int64_t start = queue_.start();
-        for (const auto& [offset, one] : list_) {
-            const Mark stored = queue_.mark_at(offset);
+        for (auto& [offset, one] : list_) {
+            const ParkedRecord* const parked = queue_.parked().find(hash_of(offset, one), offset);
+            const Mark stored = parked != nullptr ? Mark{parked->state, parked->deliveries} : queue_.mark_at(offset);
+            one.was_parked |= parked != nullptr;
+            if (is_waiting(one) && (stored.state == kWaiting || (stored.state == kPaused && is_failing(stored))))
+                one.mark.state = stored.state;
+            if (one.was_parked && one.mark.state == kWaiting && stored.state == kPaused) one.mark.state = kPaused;
             const Backlog* const backlog = one.key ? queue_.backlog(key_hash(as_bytes(*one.key))) : nullptr;
             const bool is_in_backlog = backlog != nullptr && offset >= backlog->first && offset < backlog->end;
-            if (is_in_backlog) expect(one.mark == Mark{} || one.is_deleted, "a delivered record in a backlog", offset);
+            if (is_in_backlog)
+                expect((one.mark == Mark{} || one.is_deleted) && parked == nullptr, "a second record in a backlog",
+                       offset);
             expect(stored == one.mark || (stored.state == kFinished && !is_open(one)) || is_in_backlog, "another state",
                    offset);
             expect(offset >= start || !is_open(one), "an unfinished record before the start", offset);
@@ -285,14 +320,14 @@ private:
     }
     void drain() {
         window_->set_limit(500 + below(10'000), true);
-        // The locks of the busiest key only expire. After a change of order or a retry, it may hold up the others.
-        if (settings_.delivery_limit == 0 && settings_.is_ordered && queue_.account().ordered_from == 0 && !deletes_ &&
-            !reconfigures_) {
-            stuck_key_ = "0";
-            const auto is_done = [](const auto& one) { return one.second.key == "0" || !is_open(one.second); };
+        window_->set_memory({});
+        // The locks of some keys only expire.
+        if (settings_.delivery_limit == 0 && queue_.has_accounts()) {
+            stuck_keys_ = {settings_.is_ordered ? "0" : "3", "4", "7", "8", "9", "10", "11"};
+            const auto is_done = [this](const auto& one) { return is_stuck(one.second) || !is_open(one.second); };
             work_until([&] { return std::ranges::all_of(list_, is_done); });
             expect(std::ranges::all_of(list_, is_done), "one key stops another", 0);
-            stuck_key_.reset();
+            stuck_keys_.clear();
         }
         work_until([this] { return queue_.start() >= end_; });
         std::int64_t deleted = 0;
@@ -302,8 +337,9 @@ private:
         }
         // The window's owner counts the records that the window has never seen.
         expect(queue_.account().deleted + deleted_before_ <= deleted + 8, "too many deleted records", 0);
-        expect(queue_.runs().size() == 1 && window_->weight() == 0 && queue_.backlogs().empty() && queue_.failed() == 0,
-               "memory is left", end_);
+        expect(
+            queue_.runs().size() == 1 && window_->weight() == 0 && queue_.parked_weight() == 0 && queue_.failed() == 0,
+            "memory is left", end_);
     }
 
     SeededRandom random_;
@@ -316,7 +352,8 @@ private:
                             .copies_dead = true};
     const bool deletes_ = random_.one_in(2);
     const bool reconfigures_ = random_.one_in(2);
-    std::optional<std::string> stuck_key_;
+    const std::uint64_t keys_ = random_.one_in(2) ? 5 : 20;
+    std::set<std::string> stuck_keys_;
     std::map<std::int64_t, Entry> list_;
     std::int64_t end_ = 0;
     std::int64_t dead_ = 0;  // without the deleted records
@@ -336,7 +373,8 @@ INSTANTIATE_TEST_SUITE_P(Seeds, QueueSeeds, sim::seeds(30), sim::seed_name);
 TEST(QueueMutants, AreNoticed) {
     for (const char* name :
          {"queues.new_owner_frees_locks", "queues.two_records_of_a_key", "queues.letter_after_finish",
-          "queues.deleted_lock_frees_key", "queues.new_owner_forgets_backlogs", "queues.retry_twice"}) {
+          "queues.deleted_lock_frees_key", "queues.new_owner_forgets_backlogs", "queues.retry_twice",
+          "queues.overtakes_parked", "queues.parked_in_backlog", "queues.rewrite_drops_parked"}) {
         const sim::ScopedMutant mutant{name};
         std::uint64_t seed = 1;
         while (seed <= 100 && QueueModel{seed}.run().empty()) ++seed;
@@ -377,8 +415,8 @@ protected:
     // Reads until the window has records, and locks them.
     std::vector<std::int64_t> take(std::size_t records_max, std::uint64_t holder = 1) {
         window_->expire(now_);
-        for (window_->make_room(); window_->lacking() || (window_->filled() < end_ && window_->has_room());
-             window_->make_room()) {
+        for (window_->make_room(now_); window_->lacking() || (window_->filled() < end_ && window_->has_room());
+             window_->make_room(now_)) {
             const auto lack = window_->lacking();
             Window::Read read{lack ? lack->offset : window_->filled(), lack && lack->unpaid_bytes > 0};
             while (read.cursor < std::min(end_, read.first + 500)) {
@@ -396,6 +434,25 @@ protected:
         return offsets;
     }
     void settle(Outcome outcome, std::uint64_t holder = 1) { window_->settle(holder, 0, INT64_MAX, outcome, now_); }
+    // Returns the size of the stored state.
+    std::size_t fail_over() {
+        ByteBuffer log;
+        rewrite_queue(queue_, log);
+        load_queue(log.view(), queue_);
+        window_.emplace(queue_, ShareSettings{window_->settings()}, now_);
+        return log.size();
+    }
+    // Accepts all records that come, and returns them.
+    std::vector<std::int64_t> accept_all() {
+        std::vector<std::int64_t> all;
+        for (int idle = 0; idle < 3; now_ += Time{100}) {
+            const std::vector<std::int64_t> poll = take(500);
+            idle = poll.empty() ? idle + 1 : 0;
+            all.insert(all.end(), poll.begin(), poll.end());
+            settle(Outcome::kAccept);
+        }
+        return all;
+    }
 
     Queue queue_;
     std::optional<Window> window_;
@@ -418,11 +475,7 @@ TEST_F(QueueRules, AStuckKeyStopsNoOtherAndTakesNoMemory) {
     EXPECT_EQ(others, 10'000u);
     EXPECT_EQ(window_->blocker().second, 9999u);
 
-    ByteBuffer log;
-    store_queue_change(queue_.whole(), log);
-    EXPECT_LT(log.size(), 2000u);
-    load_queue(log.view(), queue_);
-    window_.emplace(queue_, window_->settings(), now_);
+    EXPECT_LT(fail_over(), 2000u);
     settle(Outcome::kAccept, 9);
     for (std::int64_t offset = 2; offset < 1000; offset += 2) {
         ASSERT_EQ(take(500), std::vector<std::int64_t>{offset});
@@ -450,29 +503,105 @@ TEST_F(QueueRules, FailingRecordsNeitherFillTheWindowNorStarveTheOthers) {
             window_->settle(1, offset, offset + 1, offset < 1000 ? Outcome::kRelease : Outcome::kAccept, now_);
         }
     }
-    EXPECT_EQ(window_->size(), 1000u);
+    EXPECT_EQ(window_->size() + queue_.parked().size(), 1000u);
     EXPECT_EQ(queue_.failing(), 1000);
     EXPECT_EQ(queue_.head().dead, 0);
     EXPECT_GT(deliveries[999], 8);
 }
 
-TEST_F(QueueRules, NewRecordsWaitOnceFailedOnesHaveUsedTheSpareMemory) {
+// Every second key fails, and has a later record.
+class ManyFailingRecords : public QueueRules {
+protected:
+    void fail_and_mend(std::int64_t keys, std::size_t window_bytes) {
+        begin(2 * keys, {.retry = Time{30'000}, .locks_max = 10'000},
+              [keys](std::int64_t offset) { return std::to_string(offset % keys); });
+        window_->set_limit(window_bytes, true);
+        std::int64_t accepted = 0;
+        for (std::vector<std::int64_t> poll; !(poll = take(5000)).empty();) {
+            for (const std::int64_t offset : poll) {
+                ASSERT_TRUE(offset < keys || offset % 2 == 1) << offset;
+                accepted += offset % 2;
+                window_->settle(1, offset, offset + 1, offset % 2 == 0 ? Outcome::kRelease : Outcome::kAccept, now_);
+            }
+        }
+        EXPECT_EQ(accepted, keys);
+        EXPECT_EQ(queue_.paused(), keys / 2);
+        EXPECT_LT(queue_.weight() + window_->weight(), static_cast<std::size_t>(keys) * 26 + 2 * window_bytes);
+
+        fail_over();
+        window_->set_limit(window_bytes, true);
+        EXPECT_EQ(accept_all().size(), 0u);
+        now_ += Time{30'000};
+        std::vector<bool> has_come(static_cast<std::size_t>(2 * keys));
+        for (const std::int64_t offset : accept_all()) {
+            const auto place = static_cast<std::size_t>(offset);
+            ASSERT_TRUE(offset % 2 == 0 && !has_come[place]) << offset;
+            ASSERT_TRUE(offset < keys || has_come[static_cast<std::size_t>(offset - keys)]) << offset;
+            has_come[place] = true;
+        }
+        EXPECT_EQ(std::ranges::count(has_come, true), keys);
+        EXPECT_EQ(queue_.start(), end_);
+    }
+};
+
+TEST_F(ManyFailingRecords, StopNoOtherAndComeAgainInOrder) { fail_and_mend(10'000, 256 << 10); }
+
+TEST_F(ManyFailingRecords, PassThroughTheLargestWindow) { fail_and_mend(200'000, kWindowBytesMax); }
+
+TEST_F(QueueRules, NewRecordsWaitOnceFailedOnesHaveUsedTheMemory) {
     begin(1000, {.retry = Time{1000}});
-    window_->set_spare_memory(false);
-    for (const std::size_t count : {300u, 0u}) {
+    window_->set_limit(64 << 10, true);
+    window_->set_memory({.may_park = false});
+    for (const std::size_t count : {128u, 40u, 0u}) {
         EXPECT_EQ(take(300).size(), count);
         settle(Outcome::kRelease);
     }
+    EXPECT_TRUE(window_->has_too_many_failed());
     now_ += Time{1000};
-    for (const std::size_t count : {300u, 700u}) {
-        EXPECT_EQ(take(1000).size(), count);
-        settle(Outcome::kAccept);
+    EXPECT_EQ(accept_all().size(), 1000u);
+}
+
+TEST_F(QueueRules, TheRetriedRecordsOfAStuckKeyStopNoOther) {
+    begin(1000, {}, [](std::int64_t offset) { return offset < 1000 ? "stuck" : std::to_string(offset); });
+    window_->set_limit(64 << 10, true);
+    while (!take(1).empty()) settle(Outcome::kReject);
+    EXPECT_EQ(window_->retry(SIZE_MAX), 1000);
+    EXPECT_EQ(take(1, 9), std::vector<std::int64_t>{0});
+    end_ += 300;
+    EXPECT_EQ(accept_all().size(), 300u);
+    EXPECT_EQ(window_->blocker(), (std::pair<std::int64_t, std::size_t>{0, 999}));
+    settle(Outcome::kAccept, 9);
+    const std::vector<std::int64_t> rest = accept_all();
+    EXPECT_TRUE(rest.size() == 999 && std::ranges::is_sorted(rest)) << rest.size();
+}
+
+TEST_F(QueueRules, KeysThatWaitForOtherPartitionsStopNoOther) {
+    begin(1300, {});
+    window_->set_limit(64 << 10, true);
+    window_->hold([](std::int64_t offset, std::uint64_t) { return offset < 1000; });
+    EXPECT_EQ(accept_all().size(), 300u);
+    EXPECT_EQ(window_->unfinished_keys(end_).firsts.size(), 1000u);
+    window_->hold({});
+    EXPECT_EQ(accept_all().size(), 1000u);
+}
+
+TEST_F(QueueRules, RecordsWhoseLettersFailStopNoOther) {
+    begin(1000, {.dead_letters = "dead"});
+    window_->set_limit(64 << 10, true);
+    while (!take(500).empty()) settle(Outcome::kReject);
+    EXPECT_EQ(queue_.dying(), 1000);
+    EXPECT_LE(window_->size(), 128u + 8);
+    for (int turn = 0; turn < 1000 && queue_.dying() > 0; ++turn, now_ += Time{100}) {
+        window_->make_room(now_);
+        const Window::Slot& slot = *window_->dying(0).at(0);
+        window_->bury(slot.offset, slot.hash);
     }
+    EXPECT_EQ(queue_.head().dead, 1000);
 }
 
 TEST_F(QueueRules, WithoutSpareMemoryARetryBringsTheNewestDeadRecords) {
     begin(3000, {});
-    window_->set_spare_memory(false);
+    window_->set_memory({.has_spare = false});
     for (std::vector<std::int64_t> poll; !(poll = take(500)).empty();) {
         for (const std::int64_t offset : poll)
             window_->settle(1, offset, offset + 1, offset % 2 == 0 ? Outcome::kAccept : Outcome::kReject, now_);
@@ -597,7 +726,7 @@ TEST(QueueLog, HasTheDocumentedItems) {
     EXPECT_EQ(decoded, change);
     for (const char* bad : {"0f 06 01 00", "0f 05 00 01 00 00", "0f 00 01 01 00 818001", "0f 05 00 02 00 01", "01"})
         EXPECT_EQ(decode_queue_items(from_hex(bad), decoded), Decoded::kMalformed) << bad;
-    EXPECT_EQ(decode_queue_items(from_hex("1b"), decoded), Decoded::kNewer);
+    EXPECT_EQ(decode_queue_items(from_hex("1c"), decoded), Decoded::kNewer);
 }
 
 TEST(QueueLog, HasTheDocumentedAccounts) {
@@ -616,6 +745,20 @@ TEST(QueueLog, HasTheDocumentedAccounts) {
     EXPECT_EQ(decoded, change);
     for (const char* bad :
          {"0f 01 00 0000000000000009 00 00", "18 03", "19 0000000000000009 08 01 01 02", "1a 00 01 02 00"})
+        EXPECT_EQ(decode_queue_items(from_hex(bad), decoded), Decoded::kMalformed) << bad;
+}
+
+TEST(QueueLog, HasTheDocumentedParkedRecords) {
+    const QueueChange change{.parked_from = 3,
+                             .parked = {{9, 300, 5, RecordState::kPaused}, {9, 7, 0, RecordState::kFinished}}};
+    const ByteBuffer bytes = from_hex("1b 03 02  0000000000000009 ac02 05 02  0000000000000009 07 00 05");
+    ByteBuffer encoded;
+    encode_queue_items(change, encoded);
+    EXPECT_EQ(encoded, bytes);
+    QueueChange decoded;
+    EXPECT_EQ(decode_queue_items(bytes, decoded), Decoded::kWhole);
+    EXPECT_EQ(decoded, change);
+    for (const char* bad : {"1b 00 01", "1b 00 01 0000000000000009 07 01 01", "1b 00 01 0000000000000009 07 00 03"})
         EXPECT_EQ(decode_queue_items(from_hex(bad), decoded), Decoded::kMalformed) << bad;
 }
 

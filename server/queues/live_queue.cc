@@ -145,7 +145,7 @@ MonotonicTime LiveQueue::maintain() {
     if (!is_open() || !follow_partition()) return until;
 
     if (container_->may_use(feature::kQueueAccounts)) queue_->store_accounts();
-    window_->set_spare_memory(coordinator_->has_spare_room(key_, *queue_));
+    window_->set_memory({coordinator_->has_spare_room(key_, *queue_), coordinator_->has_room_to_park(key_)});
     if (const auto worst = std::exchange(wants_key_, false) ? window_->worst() : std::nullopt)
         window_->want_key(worst->first);
 
@@ -158,11 +158,11 @@ MonotonicTime LiveQueue::maintain() {
         if (std::exchange(stalled_since_, MonotonicTime::max()) < time - 2 * kMaintenanceEvery)
             window_->restart_times(coordinator_->now());
         window_->expire(coordinator_->now());
-        if (window_->due() != groups::Time::max())
-            until = std::min(until, time + (window_->due() - coordinator_->now()));
+        window_->make_room(coordinator_->now());
+        if (const groups::Time due = std::min(window_->due(), window_->unpark_at()); due != groups::Time::max())
+            until = std::min(until, time + (due - coordinator_->now()));
         if (!is_writing_ && time >= write_at_ && !may_miss_truncation() && has_letters())
             start(is_writing_, &LiveQueue::write_letters);
-        if (has_workers() && window_->filled() < readable_end_) window_->make_room();
         (void)store();
     }
     if (awaits_locks_ && queue_->locked() == 0) {

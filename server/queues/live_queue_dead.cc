@@ -67,7 +67,7 @@ Task<Result<void>> LiveQueue::write_letters_to(TopicHandle target) {
     if (const auto first = window_->dying(0); !first.empty() && copies(*first[0]) && !first[0]->bytes) {
         const std::int64_t offset = first[0]->offset;
         if (bytes_of(*first[0]) > bytes) co_return ok();
-        co_await read_at(offset, true);
+        co_await read_at(offset, first[0]->is_read);
         if (!may_go_on()) {
             if (is_open()) window_->drop_bytes(offset, offset + 1);
             co_return ok();
@@ -79,19 +79,19 @@ Task<Result<void>> LiveQueue::write_letters_to(TopicHandle target) {
     const groups::RecordSpan lost = queue_->account().lost;
     std::vector<DeadLetter> letters;
     if (lost.records > 0) letters.push_back(letter_about_deleted(source, lost));
-    std::vector<std::int64_t> offsets;
+    std::map<std::int64_t, std::uint64_t> hashes;  // by offset
     for (const Slot* const slot : window_->dying(kLetterBytesAtOnce)) {
         if ((copies(*slot) && !slot->bytes) || bytes_of(*slot) > bytes) break;
         bytes -= bytes_of(*slot);
-        offsets.push_back(slot->offset);
+        hashes[slot->offset] = slot->hash;
         add_letters(source, *slot, copies(*slot), letters);
     }
-    for (const std::int64_t offset : offsets) window_->drop_bytes(offset, offset + 1);
+    for (const auto& [offset, hash] : hashes) window_->drop_bytes(offset, offset + 1);
     // Otherwise a record could have a letter, and still be accepted after a crash.
     if (letters.empty() || !co_await container_->wait_settled(store())) co_return ok();
     MR_CO_TRY_VOID(co_await service_.write(target, name_.index, std::move(letters)));
     if (!is_open() || generation != generation_) co_return ok();
-    for (const std::int64_t offset : offsets) window_->bury(offset);
+    for (const auto& [offset, hash] : hashes) window_->bury(offset, hash);
     window_->bury_lost(lost);
     co_return ok();
 }

@@ -208,7 +208,7 @@ bool LiveQueue::follow_partition() {
 
 void LiveQueue::account() {
     std::atomic<std::size_t>* kind = nullptr;
-    if (window_ && (window_->size() > 0 || window_->filled() < readable_end_ || !queue_->backlogs().empty()))
+    if (window_ && (window_->size() > 0 || window_->filled() < readable_end_ || queue_->parked_weight() > 0))
         kind = is_busy() ? &service_.busy_windows : &service_.idle_windows;
     if (kind != counted_in_) {
         if (counted_in_ != nullptr) --*counted_in_;
@@ -362,7 +362,7 @@ Result<void> LiveQueue::absorb(const topics::Fetched& fetched, groups::Window::R
             // no slots here.
             if (settings().is_ordered && queue_->runs(cursor, end).empty() && cursor >= window_->filled())
                 queue_->put({{cursor, end, {groups::RecordState::kFinished}}});
-        } else if (queue_->next_unfinished(cursor) < end || !queue_->backlogs().empty()) {
+        } else if (queue_->next_unfinished(cursor) < end || queue_->parked_weight() > 0) {
             MR_TRY(RecordWalk walk, RecordWalk::open(rest, loop_.decompressor));
             expanded += walk.remaining_bytes();
             for (Record record; walk.next(record);) {
@@ -408,10 +408,10 @@ void LiveQueue::describe(records::KafkaQueue& status) {
     const groups::Window::Slot* const oldest = window_->oldest();
     std::int64_t start = oldest != nullptr ? oldest->offset : window_->filled();
     for (const auto& [key, backlog] : queue_->backlogs()) start = std::min(start, backlog.first);
-    status.set_start(start);
+    status.set_start(std::min(start, queue_->parked().lowest_offset()));
     const auto waiting_before = [this](std::int64_t end) {
-        const std::int64_t all = static_cast<std::int64_t>(window_->size()) + window_->backlog_records() +
-                                 unfinished_between(window_->filled(), end);
+        const std::int64_t all = static_cast<std::int64_t>(window_->size() + queue_->parked().size()) +
+                                 window_->backlog_records() + unfinished_between(window_->filled(), end);
         return std::max<std::int64_t>(all - queue_->locked() - queue_->dying(), 0);
     };
     status.set_waiting(waiting_before(status.end()));
@@ -444,9 +444,9 @@ void LiveQueue::describe(records::KafkaQueue& status) {
     }
     if (oldest != nullptr && oldest->timestamp >= 0)
         status.set_oldest_age_ms(std::max<std::int64_t>(wall_ms() - oldest->timestamp, 0));
-    if (const auto [blocker, blocked] = window_->blocker(); blocker != nullptr) {
-        status.set_blocking_offset(blocker->offset);
-        status.set_blocking_holder(queue_->mark_at(blocker->offset).holder);
+    if (const auto [blocker, blocked] = window_->blocker(); blocker >= 0) {
+        status.set_blocking_offset(blocker);
+        status.set_blocking_holder(queue_->mark_at(blocker).holder);
         status.set_blocked(static_cast<std::int64_t>(blocked));
     }
     status.set_trouble(trouble());
@@ -460,7 +460,7 @@ std::string LiveQueue::trouble() const {
         return "after a retry, or a change of order or isolation, records wait until the older locks have ended";
     if (coordinator_->room_for_locks(key_, *queue_) == 0)
         return "the groups have no memory for locks; delete unused groups, or raise kafka-memory-bytes";
-    if (window_->has_too_many_failed())
+    if (window_->has_too_many_failed() && queue_->has_accounts() && window_->filled() < readable_end_)
         return "so many records have failed that new ones wait; mend the workers, or raise kafka-memory-bytes";
     if (window_->unblocked() == 0 && waits_for_old_keys())
         return "the topic has gained partitions, so records wait for older ones of their keys in other partitions";

@@ -82,6 +82,34 @@ TEST_F(QueueAccounts, AFailingRecordStaysAndShowsItsKey) {
     EXPECT_EQ(take(ann), Values{"a2#1"});
 }
 
+TEST_F(QueueAccounts, ManyWindowsOfFailingRecordsStopNoOther) {
+    constexpr std::int64_t kFailing = 1200;
+    options_.memory_bytes = 400'000;
+    begin({{"millrace.share.retry.ms", "600000"}});
+    for (int batch = 0; batch < 12; ++batch) produce(*client_, "t", batch_of(Values(kFailing / 12, "no")));
+    write({"ok"});
+    Sharer ann = worker("ann");
+    for (std::int64_t taken = 0, turn = 0; taken <= kFailing; ++turn) {
+        ASSERT_LT(turn, 100) << status().DebugString();
+        for (const Delivery& one : deliveries_of(call<ShareFetchResponse>(*ann.client, ann.fetch()))) {
+            ann.judge(0, one.offset, one.value == "ok" ? kAccept : kRelease);
+            ++taken;
+        }
+    }
+    EXPECT_EQ(take(ann), Values{});
+    crash();
+    delete_before(200);
+    const records::KafkaQueue left = status();
+    EXPECT_EQ((std::array{left.start(), left.waiting(), left.paused(), left.deleted(), left.workable()}),
+              (std::array<std::int64_t, 5>{200, 1000, 1000, 200, 0}));
+    world_.run_for(10min);
+    ann.reconnect(connect());
+    Values again;
+    for (int turn = 0; turn < 40; ++turn) std::ranges::copy(take(ann, kAccept), std::back_inserter(again));
+    EXPECT_EQ(again, Values(1000, "no#2"));
+    EXPECT_EQ(describe().lag(), 0);
+}
+
 TEST_F(QueueAccounts, DeletedRecordsAreDeadAndGetOneLetter) {
     begin(kWithLetters);
     write({"a1", "a2", "b1", "c1", "a3"});
@@ -280,7 +308,9 @@ protected:
             ASSERT_EQ(produce(*client_, "t", batch_of(values, {}, std::string{key})).error_code, Code::kNone);
             for (std::size_t i = 0; i < values.size(); ++i) {
                 const Kind odd = random.one_in(40) ? static_cast<Kind>(random.between(1, 4)) : Kind::kGood;
-                jobs_.push_back({key, jobs_.empty() ? Kind::kFails : odd});
+                // So many failing records get parked.
+                const bool fails = jobs_.empty() || (seed() % 3 == 0 && random.one_in(6));
+                jobs_.push_back({key, fails ? Kind::kFails : odd});
             }
         }
     }

@@ -45,6 +45,7 @@ void kafka_group_changes(ByteView input) {
         Window::Read read;
         for (std::int64_t offset = 0; offset < 20; offset += 2) window.offer(read, offset, {.key = as_bytes("k")});
         window.expire(now + std::chrono::hours{1});
+        window.make_room(now + std::chrono::hours{1});
         window.lock(window.choose(5, 1000), 1, now);
         for (const Change& next : {queue.take_change(), queue.whole()}) {
             ByteBuffer items;

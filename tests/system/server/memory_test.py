@@ -228,6 +228,30 @@ class StandaloneTest(Loads, SystemTest):
         self.wait_for_empty_queue(dead=40)
         self.check_survival()
 
+    @tiers.night
+    def test_many_failing_records(self):
+        count = 60_000
+        self.fill_queue(1, count, 10)
+        self.command("group", "update", "m/work", "--set", "millrace.share.retry.ms=3600000")
+
+        def judge_all(verdict):
+            offsets = []
+            while len(offsets) < count:
+                taken = json.loads(self.ask("POST", "work/take?wait=20s&limit=500&format=base64", kind="queues"))
+                self.assertTrue(taken["records"], f"nothing comes after {len(offsets)} records")
+                offsets += [one["offset"] for one in taken["records"]]
+                self.settle(verdict, [one["receipt"] for one in taken["records"]])
+            self.assertEqual(sorted(map(int, offsets)), list(range(count)))
+
+        judge_all("release")
+        # The next owner begins the pauses afresh, and so with their new length.
+        self.command("group", "update", "m/work", "--set", "millrace.share.retry.ms=1")
+        self.servers[0].kill()
+        self.servers[0].start()
+        judge_all("accept")
+        self.wait_for_empty_queue(dead=0)
+        self.check_survival()
+
     def test_slow_samples(self):
         self.command("stream", "create", "m/narrow")
         self.command("bench", "write", "m/narrow", "--events", 100, "--size", 65_000)
