@@ -18,6 +18,8 @@ namespace millrace::client::keyed {
 // No user's key may begin with this.
 inline constexpr std::string_view kReservedPrefix = "#millrace";
 inline constexpr std::string_view kBindingKey = "#millrace-group";
+// An operator writes this as the binding, to keep states that may lack some changes.
+inline constexpr std::string_view kAcceptedLoss = "incomplete";
 inline constexpr std::string_view kSlotPrefix = "#millrace/";
 inline constexpr std::size_t kSlotKeyBytes = 32;
 

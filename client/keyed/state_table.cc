@@ -8,7 +8,6 @@
 #include "common/base/binary.h"
 #include "common/runtime/at_once.h"
 #include "common/runtime/mutant.h"
-#include "common/telemetry/log.h"
 
 namespace millrace::client::keyed {
 
@@ -172,7 +171,7 @@ Task<Result<void>> StateTable::remove(Slot& slot, std::vector<StagedBatch::Row> 
 Task<Result<void>> StateTable::recover(Stays stays) {
     // The list comes first. If the table is still bound to this generation afterwards, all others in it are older.
     MR_CO_TRY(std::vector<Slot> slots, co_await list_slots());
-    MR_CO_TRY_VOID(co_await check_binding(stays.state, stays.has_begun));
+    MR_CO_TRY_VOID(co_await check_binding(stays, slots));
     const auto recover_one = [&](std::size_t i) { return recover_slot(slots[i], stays); };
     co_return co_await for_each_at_once(client_.runtime.executor, slots.size(), recover_one, kStateRequestsAtOnce);
 }
@@ -196,19 +195,31 @@ Task<Result<std::vector<StateTable::Slot>>> StateTable::list_slots() {
     co_return slots;
 }
 
-Task<Result<void>> StateTable::check_binding(Membership state, bool has_begun) {
+Task<Result<std::string>> StateTable::read(Slot& slot) {
+    MR_CO_TRY(auto rows, co_await table_.get_all(slot.partition, {{slot.key, TableVersion::any().number}}));
+    slot.version = rows.front() ? std::optional{rows.front()->version.number} : std::nullopt;
+    co_return rows.front() ? std::move(rows.front()->value) : std::string{};
+}
+
+Task<Result<void>> StateTable::check_binding(const Stays& stays, std::span<Slot> slots) {
+    const Membership& state = stays.state;
     const std::string own =
         "1 " + group_.to_string() + " " + to_hex(as_bytes(state.group_id)) + " " + std::to_string(state.generation);
     MR_CO_TRY(table::Batch row, table_.layout().batch({std::string{kBindingKey}}, own, TableVersion::absent()));
     MR_CO_TRY(const std::optional<TableEntry> stored, co_await table_.get(row));
     const std::string table = table_.layout().name.to_string();
-    if (!stored && has_begun) {
+    const bool is_bound = stored && stored->value != kAcceptedLoss;
+    if (!is_bound && stays.has_begun) {
         co_return Error{ErrorCode::kFailedPrecondition,
                         "table " + table + " has lost the states that belong to the position of group " +
                             group_.to_string() + ". Reset the group"};
     }
-    if (!stored) MR_CO_TRY_VOID(co_await table_.put(std::move(row)));
-    if (!stored || stored->value == own) co_return ok();
+    if (!is_bound) {
+        if (stored) row.entries.front().key.version = stored->version.number;
+        if (!stored) MR_CO_TRY_VOID(co_await check_nothing_staged(slots));
+        MR_CO_TRY_VOID(co_await table_.put(std::move(row)));
+    }
+    if (!is_bound || stored->value == own) co_return ok();
     if (!stored->value.starts_with("1 " + group_.to_string() + " ")) {
         co_return Error{ErrorCode::kFailedPrecondition, "table " + table + " holds the states of another group than " +
                                                             group_.to_string() + ". Use another table"};
@@ -220,6 +231,21 @@ Task<Result<void>> StateTable::check_binding(Membership state, bool has_begun) {
                                                         table + " '" + std::string{kBindingKey} + "'"};
 }
 
+// A reset deletes the bookmark that says whether a staged commit has happened, so nobody can complete or drop it. A
+// slot that is staged later does no harm, because the reset has fenced its commit.
+Task<Result<void>> StateTable::check_nothing_staged(std::span<Slot> slots) {
+    const auto check = [&](std::size_t i) -> Task<Result<void>> {
+        MR_CO_TRY(const std::string staged, co_await read(slots[i]));
+        if (staged.empty() || MR_MUTANT("state.keep_interrupted_commit")) co_return ok();
+        co_return Error{ErrorCode::kFailedPrecondition,
+                        "table " + name() + " may lack some changes of a commit that the reset of group " +
+                            group_.to_string() + " has interrupted. Delete the table to start without states, or " +
+                            "accept the loss with: millrace table put " + name() + " '" + std::string{kBindingKey} +
+                            "' " + std::string{kAcceptedLoss}};
+    };
+    co_return co_await for_each_at_once(client_.runtime.executor, slots.size(), check, kStateRequestsAtOnce);
+}
+
 Task<Result<void>> StateTable::recover_slot(Slot& slot, const Stays& stays) {
     const SlotName name = parse_slot_key(as_text(slot.key)).value();
     const bool is_old = name.generation_tag != generation_tag(stays.state);
@@ -227,16 +253,10 @@ Task<Result<void>> StateTable::recover_slot(Slot& slot, const Stays& stays) {
     const bool is_left_over =
         is_old || (name.stay < stays.state.number && std::ranges::count(stays.marked, name.stay) == 0);
     if (!has_ended && !is_left_over) co_return ok();
-    MR_CO_TRY(auto rows, co_await table_.get_all(slot.partition, {{slot.key, TableVersion::any().number}}));
-    if (!rows.front()) co_return ok();
-    const TableEntry& row = *rows.front();
-    slot.version = row.version.number;
-    if (is_old && !row.value.empty()) {
-        MR_LOG_WARN("a reset has interrupted a commit, whose changes the kept states may lack",
-                    {"table", table_.layout().name.to_string()});
-    }
-    if (has_ended && !row.value.empty() && !MR_MUTANT("state.recover_nothing")) {
-        MR_CO_TRY(StagedBatch batch, decode_staged(Bytes::copy_of(row.value)));
+    MR_CO_TRY(const std::string staged, co_await read(slot));
+    if (!slot.version) co_return ok();
+    if (has_ended && !staged.empty() && !MR_MUTANT("state.recover_nothing")) {
+        MR_CO_TRY(StagedBatch batch, decode_staged(Bytes::copy_of(staged)));
         const auto covers = [&end = batch.last_event](const Position& position) {
             return position.offsets.contains(end.segment) && position.offsets.at(end.segment) >= end.offset;
         };

@@ -61,7 +61,10 @@ private:
     Task<Result<void>> remove(Slot& slot, std::vector<StagedBatch::Row> rows = {});
     Task<Result<void>> apply(Slot& slot, StagedBatch batch);
     Task<Result<std::vector<Slot>>> list_slots();
-    Task<Result<void>> check_binding(Membership state, bool has_begun);
+    // Returns the slot's value, and notes its version. Both are empty if the row does not exist.
+    Task<Result<std::string>> read(Slot& slot);
+    Task<Result<void>> check_binding(const Stays& stays, std::span<Slot> slots);
+    Task<Result<void>> check_nothing_staged(std::span<Slot> slots);
     Task<Result<void>> recover_slot(Slot& slot, const Stays& stays);
 
     ClientCore& client_;

@@ -97,10 +97,40 @@ public:
             found[output.substr(0, output.find(' '))].push_back(output);
         for (const auto& [key, state] : states) {
             if (found[key] != expected[key]) return "the output of key " + key + " is wrong";
-            const auto row = must(table().get(table().layout().batch(TableKey{key}).value()));
-            if (state != (row ? std::optional{row->value} : std::nullopt)) return "the row of key " + key + " is wrong";
+            if (state != row_of(key)) return "the row of key " + key + " is wrong";
         }
         return "";
+    }
+
+    // Returns an empty string if each key's row is the state after its last output.
+    std::string compare_states_with_output() {
+        std::map<std::string, std::optional<std::string>> states;
+        std::map<std::string, int> counts;
+        for (const std::string& output : must(payloads_of(operator_process.core, kResults))) {
+            const std::string key = output.substr(0, output.find(' '));
+            advance_state(states[key], key, ++counts[key]);
+        }
+        for (const auto& [key, state] : states) {
+            if (state != row_of(key)) return "the row of key " + key + " is wrong";
+        }
+        return states.empty() ? "there is no output" : "";
+    }
+
+    // The worker completes two commits, and stops after this part of the third.
+    void freeze_in_a_commit(GroupApp& worker, int percent) {
+        for (int round = 0; round < 2; ++round) {
+            must(write(kFirst, 10));
+            world.run_for(3s);
+        }
+        must(write(kFirst, 10));
+        world.run_until([&] { return committing_since.contains(&worker); }, 2s);
+        world.run_for(commit_took * percent / 100);
+        worker.node.pause();
+    }
+
+    std::optional<std::string> row_of(const std::string& key) {
+        const auto row = must(table().get(table().layout().batch(TableKey{key}).value()));
+        return row ? std::optional{row->value} : std::nullopt;
     }
 
     client::table::TableCore& table() {
@@ -238,14 +268,7 @@ TEST(StateSimMutants, AFrozenWorkerThatAppliesWithoutAVersion) {
     const auto violation = [](int percent) {
         StateWorld test;
         GroupApp& frozen = test.start_worker();
-        for (int round = 0; round < 2; ++round) {
-            test.must(test.write(kFirst, 10));
-            test.world.run_for(3s);
-        }
-        test.must(test.write(kFirst, 10));
-        test.world.run_until([&] { return test.committing_since.contains(&frozen); }, 2s);
-        test.world.run_for(test.commit_took * percent / 100);
-        frozen.node.pause();
+        test.freeze_in_a_commit(frozen, percent);
         GroupApp& other = test.start_worker();
         test.must(test.write(kFirst, 10));
         test.world.run_for(20s);
@@ -304,6 +327,49 @@ TEST(KeyedState, AResetStopsTheWorkersUntilTheUserKeepsOrDeletesTheStates) {
     test.must(test.table().remove(test.table().layout().batch(TableKey{"#millrace-group"}).value()));
     test.must(test.write(kFirst, 14));
     EXPECT_EQ(test.finish_and_check(), "");
+}
+
+// Kills a worker at this moment of a commit, resets the group, and keeps the states. Returns the next worker's error.
+std::string reset_in_a_commit(StateWorld& test, int percent) {
+    GroupApp& first = test.start_worker();
+    test.freeze_in_a_commit(first, percent);
+    test.kill(first);
+    test.must(test.groups.reset(kGroup, {.streams = {{kFirst, test.must(test.streams.tail(kFirst))}}}));
+    test.must(test.table().remove(test.table().layout().batch(TableKey{"#millrace-group"}).value()));
+    const GroupApp& next = test.start_worker();
+    test.world.run_for(5s);
+    return next.error ? next.error->detail() : "";
+}
+
+TEST(KeyedState, StatesAreKeptThroughAResetOnlyIfTheyAgreeWithTheOutput) {
+    int refusals = 0;
+    for (int percent = 0; percent <= 110; percent += 10) {
+        StateWorld test;
+        const std::string error = reset_in_a_commit(test, percent);
+        if (error.empty()) {
+            EXPECT_EQ(test.compare_states_with_output(), "") << percent;
+            continue;
+        }
+        ++refusals;
+        EXPECT_THAT(error, HasSubstr("millrace table put s/states '#millrace-group' incomplete"));
+        EXPECT_EQ(test.error_of(test.start_worker()), error);
+        test.must(test.table().put(test.table().layout().batch(TableKey{"#millrace-group"}, "incomplete").value()));
+        const GroupApp& accepting = test.start_worker();
+        test.world.run_for(5s);
+        EXPECT_FALSE(accepting.gone) << percent;
+    }
+    EXPECT_GT(refusals, 0);
+}
+
+TEST(StateSimMutants, StatesThatAreKeptThroughAnInterruptedCommit) {
+    const sim::ScopedMutant mutant{"state.keep_interrupted_commit"};
+    int wrong = 0;
+    for (int percent = 0; percent <= 110; percent += 10) {
+        StateWorld test;
+        EXPECT_EQ(reset_in_a_commit(test, percent), "");
+        if (!test.compare_states_with_output().empty()) ++wrong;
+    }
+    EXPECT_GT(wrong, 0);
 }
 
 TEST(KeyedState, AWorkerDoesNotGoOnWithoutTheStatesOfItsPosition) {
