@@ -67,6 +67,9 @@ Task<Result<std::shared_ptr<WorkerCore>>> WorkerCore::join(ClientCore& client, G
                         "reader group " + group.to_string() + " reads several streams, but a key's state needs one"};
     }
     auto worker = std::make_shared<WorkerCore>(client, options);
+    MR_CO_TRY(TopicState topic,
+              co_await ask_topic_state(client.controller, config.streams.front().stream, client.controller.normally()));
+    worker->routing_ = std::move(topic.keys);
     for (const StreamName& output : options.outputs) {
         MR_CO_TRY(auto writer, co_await TransactionalWriterCore::open(client, output, {}));
         worker->writers_.push_back(std::move(writer));
@@ -151,19 +154,40 @@ Task<Result<void>> WorkerCore::load() {
 // Only the routing key has one segment at a time, and so one worker.
 Task<Result<void>> WorkerCore::check_routing(const std::string& key, const SegmentKeys& segment) {
     const auto fits = [&] {
-        // Nothing says how a topic routed its keys before it got more partitions.
-        if (routing_ && routing_->has_kafka_hash() && segment.segment.epoch() < routing_->epoch) return true;
         const double position = routing_ ? routing_->position_of(as_bytes(key)) : routing_position(key);
         return segment.range.low <= position && position <= segment.range.high;
     };
-    if (fits()) co_return ok();
-    MR_CO_TRY(TopicState state,
-              co_await ask_topic_state(client_.controller, segment.stream, client_.controller.normally()));
-    routing_ = std::move(state.keys);
+    // Nothing says how a topic routed its keys before it got more partitions.
+    const auto predates = [&] {
+        return routing_ && routing_->has_kafka_hash() && segment.segment.epoch() < routing_->epoch;
+    };
+    if (!predates() && !fits()) {
+        MR_CO_TRY(TopicState state,
+                  co_await ask_topic_state(client_.controller, segment.stream, client_.controller.normally()));
+        const bool has_grown =
+            routing_ && state.keys && state.keys->has_kafka_hash() && state.keys->epoch > routing_->epoch;
+        if (has_grown) MR_CO_TRY_VOID(co_await check_growth(segment.stream, state.keys->epoch));
+        routing_ = std::move(state.keys);
+    }
+    if (predates()) co_return co_await check_growth(segment.stream, routing_->epoch);
     if (fits()) co_return ok();
     co_return Error{ErrorCode::kInvalidArgument,
                     "an event with the key '" + key + "' lies in a segment of " + segment.stream.to_string() +
                         " to which that key does not belong. The key of a state must be the event's routing key"};
+}
+
+// New partitions move keys. Below feature level 6 no barrier precedes them, so two workers could have the same key.
+Task<Result<void>> WorkerCore::check_growth(StreamName stream, StreamEpoch first) {
+    if (first == checked_growth_) co_return ok();
+    MR_CO_TRY(const auto before, co_await client_.controller.epoch_segments(stream, StreamEpoch{first.number() - 1}));
+    if (before.size() > 1) {
+        co_return Error{ErrorCode::kUnsupported,
+                        "topic " + stream.to_string() +
+                            " got more partitions below feature level 6, so a key's events " +
+                            "have no order across that change. Reset the group to a later position"};
+    }
+    checked_growth_ = first;
+    co_return ok();
 }
 
 Result<void> WorkerCore::handle() {

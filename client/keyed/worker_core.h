@@ -64,6 +64,7 @@ private:
     void drop_uncommitted();
     void evict();
     Task<Result<void>> check_routing(const std::string& key, const SegmentKeys& segment);
+    Task<Result<void>> check_growth(StreamName stream, StreamEpoch first);
     Task<Result<void>> write_outputs(TransactionCores& transactions);
 
     ClientCore& client_;
@@ -72,6 +73,7 @@ private:
     std::shared_ptr<group::Member> member_;
     std::vector<std::shared_ptr<TransactionalWriterCore>> writers_;
     TopicKeys routing_;
+    StreamEpoch checked_growth_{};
 
     std::map<SegmentId, Segment> segments_;
     std::size_t cached_bytes_ = 0;

@@ -21,11 +21,12 @@ ClientProcess::ClientProcess(sim::World& world, SimServers& servers, const std::
 
 namespace {
 
-std::unique_ptr<SimServers> make_group_servers(sim::World& world, history::History& history, bool on_nodes,
-                                               bool tables) {
+std::unique_ptr<SimServers> make_group_servers(sim::World& world, history::History& history, bool on_nodes, bool tables,
+                                               bool topics) {
     if (on_nodes)
         return std::make_unique<SimNodes>(
-            world, SimNodes::Options{.log = cluster::LogKind::kBuiltIn, .serves_tables = tables});
+            world,
+            SimNodes::Options{.log = cluster::LogKind::kBuiltIn, .serves_kafka = topics, .serves_tables = tables});
     const std::uint64_t seed = world.seed();
     return std::make_unique<SimCluster>(
         world, SimCluster::Options{.one_machine = seed % 2 == 1, .seed = seed, .serves_tables = tables}, history);
@@ -33,9 +34,9 @@ std::unique_ptr<SimServers> make_group_servers(sim::World& world, history::Histo
 
 }  // namespace
 
-GroupWorld::GroupWorld(std::uint64_t seed, bool on_nodes, bool serves_tables)
+GroupWorld::GroupWorld(std::uint64_t seed, bool on_nodes, bool serves_tables, bool serves_topics)
     : world{seed},
-      servers{make_group_servers(world, history, on_nodes, serves_tables)},
+      servers{make_group_servers(world, history, on_nodes, serves_tables, serves_topics)},
       operator_process{world, cluster, "operator"} {
     log_line::set_level(log_line::Level::kError);
     cluster.start();

@@ -60,7 +60,8 @@ struct GroupApp : ClientProcess {
 
 class GroupWorld {
 public:
-    explicit GroupWorld(std::uint64_t seed = 1, bool on_nodes = false, bool serves_tables = false);
+    explicit GroupWorld(std::uint64_t seed = 1, bool on_nodes = false, bool serves_tables = false,
+                        bool serves_topics = false);
     ~GroupWorld();
 
     template <class T>

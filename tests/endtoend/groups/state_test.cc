@@ -8,6 +8,7 @@
 #include <gtest/gtest.h>
 
 #include "client/keyed/worker_core.h"
+#include "client/streams/topic_calls.h"
 #include "client/table/calls.h"
 #include "tests/endtoend/groups/bookmark_world.h"
 #include "tests/sim/scoped_mutant.h"
@@ -51,7 +52,9 @@ StateOptions counting_options() {
 
 class StateWorld : public GroupWorld {
 public:
-    explicit StateWorld(std::uint64_t seed = 1, bool on_nodes = false) : GroupWorld{seed, on_nodes, true} {
+    explicit StateWorld(std::uint64_t seed = 1, bool on_nodes = false, bool is_topic = false)
+        : GroupWorld{seed, on_nodes, true, is_topic} {
+        if (is_topic) must(client::create_topic(operator_process.core, kFirst.scope, kFirst.stream, {.partitions = 2}));
         add_stream(kFirst, {.min_segments = 2});
         must(streams.create_stream(kResults, {}));
         must(groups.create(kGroup, {.streams = {{kFirst}}}));
@@ -294,6 +297,43 @@ TEST(KeyedState, RefusesAKeyThatIsNotTheRoutingKey) {
     options.key = [](const Event&) { return std::string(65, 'k'); };
     EXPECT_THAT(test.error_of(test.start_worker(options)), HasSubstr("longer than the 64 bytes"));
     EXPECT_EQ(test.finish_and_check(), "");
+}
+
+// Writes each of 14 keys to the topic before and after it gets a third partition.
+void write_across_a_growth(StateWorld& test) {
+    client::WriterCore& writer = *test.writers.at(kFirst);
+    for (int number = 1; number <= 2; ++number) {
+        if (number == 2) test.must(client::set_partitions(test.operator_process.core, kFirst, 3, false, false));
+        test.must<void>([&]() -> Task<Result<void>> {
+            for (int i = 0; i < 14; ++i) {
+                const std::string key = "a" + std::to_string(i);
+                test.written.emplace(key, number);
+                MR_CO_TRY_VOID(writer.write_record({key, key + " " + std::to_string(number)}, {}));
+            }
+            co_return co_await writer.flush(writer.staging().begin_flush());
+        }());
+        test.world.run_for(3s);
+    }
+}
+
+TEST(KeyedState, FollowsTheKeysOfATopicThatGrows) {
+    for (const bool is_live : {false, true}) {
+        StateWorld test{1, true, true};
+        if (is_live) test.start_worker();
+        write_across_a_growth(test);
+        test.start_worker();
+        EXPECT_EQ(test.finish_and_check(), "") << is_live;
+    }
+}
+
+TEST(KeyedState, RefusesATopicThatHasGrownWithoutABarrier) {
+    const sim::ScopedMutant as_below_level_6{"topic.grows_without_barrier"};
+    for (const bool is_live : {false, true}) {
+        StateWorld test{1, true, true};
+        const GroupApp* early = is_live ? &test.start_worker() : nullptr;
+        write_across_a_growth(test);
+        EXPECT_THAT(test.error_of(is_live ? *early : test.start_worker()), HasSubstr("below feature level 6"));
+    }
 }
 
 TEST(KeyedState, AFailedHandlerOrAHugeStateCommitsNothing) {
