@@ -6,7 +6,8 @@
 
 #include <algorithm>
 #include <list>
-#include <unordered_map>
+
+#include <boost/unordered/unordered_flat_map.hpp>
 
 #include "segmentstore/tables/formats.h"
 #include "segmentstore/tables/shared.h"
@@ -86,7 +87,7 @@ private:
 
     Shared& shared_;
     std::list<Node> nodes_;  // least recently used first
-    std::unordered_map<Key, std::list<Node>::iterator, KeyHash> index_;
+    boost::unordered_flat_map<Key, std::list<Node>::iterator, KeyHash> index_;
     std::size_t bytes_ = 0;
     std::int64_t evicted_through_ = 0;
 };
