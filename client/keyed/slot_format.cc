@@ -34,6 +34,11 @@ std::optional<SlotName> parse_slot_key(std::string_view key) {
 }
 
 Bytes encode_staged(const StagedBatch& batch) {
+    // The rows lie all over the worker's cache.
+    for (const StagedBatch::Row& row : batch.rows) {
+        __builtin_prefetch(row.key.data());
+        __builtin_prefetch(row.value.data());
+    }
     ByteBuffer bytes;
     LittleEndianWriter out{bytes};
     out.u8(kStagedVersion);
@@ -42,19 +47,19 @@ Bytes encode_staged(const StagedBatch& batch) {
     out.i64(batch.last_event.offset);
     for (const StagedBatch::Row& row : batch.rows) {
         out.u16(static_cast<std::uint16_t>(row.key.size()));
-        out.bytes(row.key.view());
+        out.bytes(as_bytes(row.key));
         out.u32(static_cast<std::uint32_t>(row.value.size()));
-        out.bytes(row.value.view());
+        out.bytes(as_bytes(row.value));
     }
     out.u32(crc32c(bytes.view()));
     return Bytes{std::move(bytes)};
 }
 
-Result<StagedBatch> decode_staged(const Bytes& bytes) {
+Result<StagedBatch> decode_staged(ByteView bytes) {
     const Error damaged{ErrorCode::kCorrupt, "a row with staged states is damaged"};
     if (bytes.size() <= kStagedChecksumBytes) return damaged;
-    const ByteView body = bytes.view().first(bytes.size() - kStagedChecksumBytes);
-    if (LittleEndianReader{bytes.view().subspan(body.size())}.u32() != crc32c(body)) return damaged;
+    const ByteView body = bytes.first(bytes.size() - kStagedChecksumBytes);
+    if (LittleEndianReader{bytes.subspan(body.size())}.u32() != crc32c(body)) return damaged;
     LittleEndianReader in{body};
     if (const std::uint8_t version = in.u8(); version != kStagedVersion) {
         return Error{ErrorCode::kUnsupported, "a row with staged states has version " + std::to_string(version) +
@@ -62,13 +67,9 @@ Result<StagedBatch> decode_staged(const Bytes& bytes) {
     }
     const std::uint8_t kind = in.u8();
     StagedBatch batch{{SegmentId{in.i64()}, in.i64()}, kind == 1};
-    const auto take = [&](std::size_t size) {
-        const std::size_t at = body.size() - in.remaining();
-        return bytes.slice(at, in.bytes(size).size());
-    };
     while (in.remaining() > 0 && !in.failed()) {
-        Bytes key = take(in.u16());
-        batch.rows.push_back({std::move(key), take(in.u32())});
+        const std::string_view key = as_text(in.bytes(in.u16()));
+        batch.rows.push_back({key, as_text(in.bytes(in.u32()))});
     }
     if (in.failed() || kind > 1) return damaged;
     return batch;

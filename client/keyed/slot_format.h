@@ -42,10 +42,11 @@ struct EventEnd {
     bool operator==(const EventEnd&) const = default;
 };
 
+// The rows point into the worker's cache, or into the bytes from which they were decoded.
 struct StagedBatch {
     struct Row {
-        Bytes key;  // padded
-        Bytes value;
+        std::string_view key;  // without its padding
+        std::string_view value;
         bool operator==(const Row&) const = default;
     };
     EventEnd last_event;
@@ -57,6 +58,6 @@ struct StagedBatch {
 inline constexpr std::size_t kStagedRowBytes = 6;
 Bytes encode_staged(const StagedBatch& batch);
 // Errors: kCorrupt, kUnsupported (a newer version).
-Result<StagedBatch> decode_staged(const Bytes& bytes);
+Result<StagedBatch> decode_staged(ByteView bytes);
 
 }  // namespace millrace::client::keyed

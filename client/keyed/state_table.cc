@@ -2,12 +2,14 @@
 #include "client/keyed/state_table.h"
 
 #include <algorithm>
+#include <array>
 #include <utility>
 
 #include "client/table/calls.h"
 #include "common/base/binary.h"
 #include "common/runtime/at_once.h"
 #include "common/runtime/mutant.h"
+#include "common/telemetry/log.h"
 
 namespace millrace::client::keyed {
 
@@ -19,16 +21,58 @@ constexpr std::size_t kSlotBytesMax = kMaxTableValueBytes - 64;
 // Each request has up to a megabyte, and shares its connection with the program's own tables.
 constexpr std::size_t kStateRequestsAtOnce = 8;
 constexpr std::int32_t kSlotsInPage = 1024;
+constexpr std::size_t kPrefetchedKeys = 8;
 
 std::uint64_t generation_tag(const Membership& stay) {
     return LittleEndianReader{as_bytes(stay.group_id)}.u64() + static_cast<std::uint64_t>(stay.generation);
 }
 
-table::Batch batch_with(SegmentId partition, wire::TableEntry slot, std::vector<StagedBatch::Row> rows) {
-    table::Batch batch{partition, {std::move(slot)}};
-    for (StagedBatch::Row& row : rows)
-        batch.entries.push_back({{std::move(row.key), TableVersion::any().number}, std::move(row.value)});
-    for (const wire::TableEntry& entry : batch.entries) batch.bytes += entry.key.key.size() + entry.value.size();
+// Appends the rows as entries without a condition. They share one buffer.
+void add_entries(std::span<const StagedBatch::Row> rows, std::size_t key_bytes, table::Batch& batch) {
+    std::size_t size = 0;
+    for (const StagedBatch::Row& row : rows) size += key_bytes + row.value.size();
+    ByteBuffer buffer(size, std::byte{0});
+    // The rows lie all over the cache. Counting references in this loop would make it wait for each in turn.
+    for (auto place = buffer.begin(); const auto& [key, value] : rows) {
+        std::ranges::copy(as_bytes(key.substr(0, key_bytes)), place);
+        place = std::ranges::copy(as_bytes(value), place + static_cast<std::ptrdiff_t>(key_bytes)).out;
+    }
+    const Bytes all{std::move(buffer)};
+    batch.entries.reserve(batch.entries.size() + rows.size());
+    for (std::size_t at = 0; const auto& [key, value] : rows) {
+        batch.entries.push_back({{all.slice(at, key_bytes), TableVersion::any().number},
+                                 value.empty() ? Bytes{} : all.slice(at + key_bytes, value.size())});
+        at += key_bytes + value.size();
+    }
+    batch.bytes += size;
+}
+
+// Compares eight bytes of each key as an integer, from where the keys begin to differ. Most comparisons then need not
+// fetch the keys.
+void sort_by_key(std::vector<StagedBatch::Row>& rows) {
+    std::string_view common = rows.front().key;
+    for (const StagedBatch::Row& row : rows) common = {common.begin(), std::ranges::mismatch(common, row.key).in1};
+    std::vector<std::pair<std::uint64_t, const StagedBatch::Row*>> order;
+    order.reserve(rows.size());
+    for (const StagedBatch::Row& row : rows) {
+        std::array<std::byte, sizeof(std::uint64_t)> head{};
+        std::ranges::copy(as_bytes(row.key.substr(common.size(), head.size())), head.begin());
+        order.emplace_back(BigEndianReader{head}.u64(), &row);
+    }
+    std::ranges::sort(order, [](const auto& one, const auto& other) {
+        return one.first != other.first ? one.first < other.first : one.second->key < other.second->key;
+    });
+    std::vector<StagedBatch::Row> sorted;
+    sorted.reserve(rows.size());
+    for (const auto& [head, row] : order) sorted.push_back(*row);
+    rows = std::move(sorted);
+}
+
+table::Batch batch_with(SegmentId partition, wire::TableEntry slot, std::span<const StagedBatch::Row> rows) {
+    const std::size_t key_bytes = slot.key.key.size();
+    table::Batch batch{partition, {}, key_bytes + slot.value.size()};
+    batch.entries.push_back(std::move(slot));
+    add_entries(rows, key_bytes, batch);
     return batch;
 }
 
@@ -63,37 +107,36 @@ Result<void> StateTable::check_key(const std::string& key) const {
     return ok();
 }
 
-Task<Result<void>> StateTable::load(std::vector<KeyState> keys) {
-    struct Request {
-        SegmentId partition;
-        std::vector<wire::TableKey> keys{};
-        std::vector<KeyState> states{};
-    };
-    std::vector<Request> requests;
-    std::map<SegmentId, std::size_t> open;
-    for (const KeyState& one : keys) {
-        MR_CO_TRY(table::Batch row, table_.layout().batch(TableKey{*one.key}));
-        const auto [place, is_new] = open.try_emplace(row.partition, requests.size());
-        if (is_new) requests.push_back({row.partition});
-        Request& request = requests[place->second];
-        request.keys.push_back(std::move(row.entries.front().key));
-        request.states.push_back(one);
-        if (request.keys.size() == kMaxTableBatchKeys) open.erase(place);
-    }
-    const auto read = [&](std::size_t i) {
-        return load_from(requests[i].partition, requests[i].keys, requests[i].states);
-    };
-    co_return co_await for_each_at_once(client_.runtime.executor, requests.size(), read, kStateRequestsAtOnce);
+std::size_t StateTable::partition_of(const std::string& key) {
+    padded_.assign(key).resize(static_cast<std::size_t>(table_.layout().config.primary_key_bytes));
+    return table_.layout().partition_of(padded_);
 }
 
-Task<Result<void>> StateTable::load_from(SegmentId partition, std::span<const wire::TableKey> keys,
-                                         std::span<const KeyState> states) {
-    auto rows = co_await table_.get_all(partition, {keys.begin(), keys.end()});
+Task<Result<void>> StateTable::load(std::vector<KeyState> keys) {
+    std::map<std::size_t, std::vector<KeyState>> by_partition;
+    for (const KeyState& one : keys) by_partition[partition_of(*one.key)].push_back(one);
+    std::vector<std::pair<SegmentId, std::span<const KeyState>>> requests;
+    for (const auto& [partition, states] : by_partition) {
+        for (std::span rest{states}; !rest.empty(); rest = rest.subspan(requests.back().second.size()))
+            requests.emplace_back(table_.layout().partitions[partition].id,
+                                  rest.first(std::min(rest.size(), kMaxTableBatchKeys)));
+    }
+    const auto load_one = [&](std::size_t i) { return load_from(requests[i].first, requests[i].second); };
+    co_return co_await for_each_at_once(client_.runtime.executor, requests.size(), load_one, kStateRequestsAtOnce);
+}
+
+Task<Result<void>> StateTable::load_from(SegmentId partition, std::span<const KeyState> states) {
+    std::vector<StagedBatch::Row> wanted;
+    for (const KeyState& one : states) wanted.push_back({*one.key, {}});
+    table::Batch batch;
+    add_entries(wanted, table_.layout().key_bytes(), batch);
+    std::vector<wire::TableKey> keys;
+    for (wire::TableEntry& entry : batch.entries) keys.push_back(std::move(entry.key));
+    auto rows = co_await table_.get_all(partition, std::move(keys));
     // The states are too large for one reply.
-    if (!rows && rows.error().is(ErrorCode::kInvalidArgument) && keys.size() > 1) {
-        const std::size_t half = keys.size() / 2;
-        MR_CO_TRY_VOID(co_await load_from(partition, keys.first(half), states.first(half)));
-        co_return co_await load_from(partition, keys.subspan(half), states.subspan(half));
+    if (!rows && rows.error().is(ErrorCode::kInvalidArgument) && states.size() > 1) {
+        MR_CO_TRY_VOID(co_await load_from(partition, states.first(states.size() / 2)));
+        co_return co_await load_from(partition, states.subspan(states.size() / 2));
     }
     if (!rows) co_return rows.error();
     for (std::size_t i = 0; i < states.size(); ++i) {
@@ -102,25 +145,31 @@ Task<Result<void>> StateTable::load_from(SegmentId partition, std::span<const wi
     co_return ok();
 }
 
-Result<void> StateTable::prepare(const std::vector<KeyState>& changes, EventEnd last_event) {
-    const table::Layout& layout = table_.layout();
-    jobs_.clear();
-    std::map<std::pair<SegmentId, bool>, std::size_t> open;
-    for (const auto& [key, state] : changes) {
-        MR_TRY(table::Batch row, layout.batch(TableKey{*key}, *state ? std::string_view{**state} : ""));
-        const std::size_t bytes = row.bytes + kStagedRowBytes;
-        const auto [place, is_new] = open.try_emplace({row.partition, !*state});
-        if (is_new || jobs_[place->second].batch.rows.size() == kSlotRowsMax ||
-            jobs_[place->second].bytes + bytes > kSlotBytesMax) {
-            const auto partition = std::ranges::find(layout.partitions, row.partition, &table::Partition::id);
-            place->second = jobs_.size();
-            jobs_.push_back({static_cast<std::size_t>(partition - layout.partitions.begin()), {last_event, !*state}});
-        }
-        Job& job = jobs_[place->second];
-        job.batch.rows.push_back({std::move(row.entries.front().key.key), std::move(row.entries.front().value)});
-        job.bytes += bytes;
+void StateTable::prepare(const std::vector<KeyState>& changes, EventEnd last_event) {
+    // By partition, with the removals apart.
+    std::map<std::pair<std::size_t, bool>, std::vector<StagedBatch::Row>> groups;
+    for (std::size_t i = 0; i < changes.size(); ++i) {
+        const KeyState& soon = changes[std::min(i + kPrefetchedKeys, changes.size() - 1)];
+        __builtin_prefetch(soon.key);
+        __builtin_prefetch(soon.state);
+        const auto& [key, state] = changes[i];
+        groups[{partition_of(*key), !*state}].push_back({*key, *state ? std::string_view{**state} : ""});
     }
-    return ok();
+    jobs_.clear();
+    for (auto& [group, rows] : groups) {
+        // The server's local store inserts sorted keys several times faster.
+        sort_by_key(rows);
+        std::size_t bytes = kSlotBytesMax;
+        for (const StagedBatch::Row& row : rows) {
+            const std::size_t more = kStagedRowBytes + row.key.size() + row.value.size();
+            if (bytes + more > kSlotBytesMax || jobs_.back().batch.rows.size() == kSlotRowsMax) {
+                jobs_.push_back({group.first, {last_event, group.second}});
+                bytes = 0;
+            }
+            jobs_.back().batch.rows.push_back(row);
+            bytes += more;
+        }
+    }
 }
 
 Task<Result<void>> StateTable::stage(Membership stay) {
@@ -137,15 +186,27 @@ Task<Result<void>> StateTable::stage(Membership stay) {
         Slot& slot = *jobs_[i].slot;
         // A late copy of a creation must not bring a batch back, so a slot begins empty.
         if (!slot.version) MR_CO_TRY_VOID(co_await put(slot, {}));
-        co_return co_await put(slot, encode_staged(jobs_[i].batch));
+        MR_CO_TRY_VOID(co_await put(slot, encode_staged(jobs_[i].batch)));
+        MR_LOG_DEBUG("a batch of states is staged", {"rows", jobs_[i].batch.rows.size()});
+        co_return ok();
     };
-    co_return co_await for_each_at_once(client_.runtime.executor, jobs_.size(), fill, kStateRequestsAtOnce);
+    MR_CO_TRY_VOID(co_await for_each_at_once(client_.runtime.executor, jobs_.size(), fill, kStateRequestsAtOnce));
+    if (!jobs_.empty()) MR_LOG_DEBUG("a commit of states is staged", {"batches", jobs_.size()});
+    co_return ok();
 }
 
 Task<Result<void>> StateTable::apply() {
     std::vector<Job> jobs = std::exchange(jobs_, {});
-    const auto apply_one = [&](std::size_t i) { return apply(*jobs[i].slot, std::move(jobs[i].batch)); };
-    co_return co_await for_each_at_once(client_.runtime.executor, jobs.size(), apply_one, kStateRequestsAtOnce);
+    if (jobs.empty()) co_return ok();
+    MR_LOG_DEBUG("a commit of states is decided", {"batches", jobs.size()});
+    const auto apply_one = [&](std::size_t i) -> Task<Result<void>> {
+        MR_CO_TRY_VOID(co_await apply(*jobs[i].slot, std::move(jobs[i].batch)));
+        MR_LOG_DEBUG("a batch of states is applied");
+        co_return ok();
+    };
+    MR_CO_TRY_VOID(co_await for_each_at_once(client_.runtime.executor, jobs.size(), apply_one, kStateRequestsAtOnce));
+    MR_LOG_DEBUG("a commit of states is applied");
+    co_return ok();
 }
 
 Task<Result<void>> StateTable::apply(Slot& slot, StagedBatch batch) {
@@ -155,15 +216,14 @@ Task<Result<void>> StateTable::apply(Slot& slot, StagedBatch batch) {
 
 Task<Result<void>> StateTable::put(Slot& slot, Bytes value, std::vector<StagedBatch::Row> rows) {
     const wire::TableKey key{slot.key, slot.version.value_or(TableVersion::absent().number)};
-    MR_CO_TRY(const auto versions,
-              co_await table_.put(batch_with(slot.partition, {key, std::move(value)}, std::move(rows))));
+    MR_CO_TRY(const auto versions, co_await table_.put(batch_with(slot.partition, {key, std::move(value)}, rows)));
     slot.version = versions.front().number;
     co_return ok();
 }
 
 Task<Result<void>> StateTable::remove(Slot& slot, std::vector<StagedBatch::Row> rows) {
     const wire::TableKey key{slot.key, slot.version.value()};
-    MR_CO_TRY_VOID(co_await table_.remove(batch_with(slot.partition, {key, {}}, std::move(rows))));
+    MR_CO_TRY_VOID(co_await table_.remove(batch_with(slot.partition, {key, {}}, rows)));
     slot.version.reset();
     co_return ok();
 }
@@ -256,12 +316,13 @@ Task<Result<void>> StateTable::recover_slot(Slot& slot, const Stays& stays) {
     MR_CO_TRY(const std::string staged, co_await read(slot));
     if (!slot.version) co_return ok();
     if (has_ended && !staged.empty() && !MR_MUTANT("state.recover_nothing")) {
-        MR_CO_TRY(StagedBatch batch, decode_staged(Bytes::copy_of(staged)));
+        MR_CO_TRY(StagedBatch batch, decode_staged(as_bytes(staged)));
         const auto covers = [&end = batch.last_event](const Position& position) {
             return position.offsets.contains(end.segment) && position.offsets.at(end.segment) >= end.offset;
         };
-        if (std::ranges::any_of(stays.committed, covers) || MR_MUTANT("state.recover_uncommitted"))
-            co_return co_await apply(slot, std::move(batch));
+        const bool is_committed = std::ranges::any_of(stays.committed, covers);
+        MR_LOG_DEBUG("a batch of states is being recovered", {"committed", is_committed});
+        if (is_committed || MR_MUTANT("state.recover_uncommitted")) co_return co_await apply(slot, std::move(batch));
     }
     co_return co_await remove(slot);
 }

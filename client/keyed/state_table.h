@@ -33,8 +33,8 @@ public:
     Result<void> check_key(const std::string& key) const;
     // Reads the states of these keys.
     Task<Result<void>> load(std::vector<KeyState> keys);
-    // Copies the changes for the next commit.
-    Result<void> prepare(const std::vector<KeyState>& changes, EventEnd last_event);
+    // Takes the changes for the next commit. They must stay as they are until it has ended.
+    void prepare(const std::vector<KeyState>& changes, EventEnd last_event);
 
     std::string name() const override { return table_.layout().name.to_string(); }
     Task<Result<void>> stage(Membership stay) override;
@@ -50,12 +50,11 @@ private:
     struct Job {
         std::size_t partition = 0;  // its index
         StagedBatch batch;
-        std::size_t bytes = 0;
         Slot* slot = nullptr;
     };
 
-    Task<Result<void>> load_from(SegmentId partition, std::span<const wire::TableKey> keys,
-                                 std::span<const KeyState> states);
+    std::size_t partition_of(const std::string& key);
+    Task<Result<void>> load_from(SegmentId partition, std::span<const KeyState> states);
     // These change a slot together with `rows`, on the condition of its version.
     Task<Result<void>> put(Slot& slot, Bytes value, std::vector<StagedBatch::Row> rows = {});
     Task<Result<void>> remove(Slot& slot, std::vector<StagedBatch::Row> rows = {});
@@ -71,6 +70,7 @@ private:
     const GroupName group_;
     table::SendWindow window_;
     table::TableCore table_;
+    std::string padded_;                                           // scratch space
     std::vector<Job> jobs_;                                        // of the next commit
     SlotName stay_;                                                // to which `slots_` belong
     std::map<std::pair<std::size_t, std::uint32_t>, Slot> slots_;  // by partition and index

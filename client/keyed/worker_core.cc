@@ -38,8 +38,7 @@ Result<void> check_state_options(const StateOptions& options) {
 
 class WorkerCore::Context final : public KeyContext {
 public:
-    Context(WorkerCore& worker, States::value_type& entry)
-        : KeyContext{entry.first, entry.second.state}, worker_{worker} {}
+    Context(WorkerCore& worker, Cached& cached) : KeyContext{cached.key, cached.state}, worker_{worker} {}
 
     Result<void> write(std::size_t output, std::string_view routing_key, std::string_view payload) override {
         if (output >= worker_.writers_.size()) {
@@ -84,6 +83,12 @@ Task<Result<std::shared_ptr<WorkerCore>>> WorkerCore::join(ClientCore& client, G
 }
 
 Result<StateWorker::Outcome> WorkerCore::gather(group::Millis uptime) {
+    Result<StateWorker::Outcome> outcome = take_events(uptime);
+    MR_TRY_VOID(find_states());
+    return outcome;
+}
+
+Result<StateWorker::Outcome> WorkerCore::take_events(group::Millis uptime) {
     using Outcome = StateWorker::Outcome;
     group::Inbox& inbox = member_->inbox();
     while (gathered_.size() < kGatheredMax && !is_commit_due_) {
@@ -109,14 +114,29 @@ Result<void> WorkerCore::add(GroupReader::Next next) {
         return Error{ErrorCode::kInvalidArgument,
                      "an event of " + next.stream->to_string() + " has no key, so set StateOptions::key"};
     }
+    std::string key = options_.key ? options_.key(next.event) : *next.event.key;
     Segment& segment = segments_.at(next.event.segment);
-    const auto [entry, is_new] = segment.states.try_emplace(options_.key ? options_.key(next.event) : *next.event.key);
-    if (is_new) {
-        MR_TRY_VOID(table_->check_key(entry->first));
-        cached_bytes_ += kCachedOverheadBytes + entry->first.size();
-        missing_.emplace_back(&*entry, &segment.keys);
+    gathered_.push_back({std::move(next.event), next.end_offset, std::move(key), &segment});
+    return ok();
+}
+
+// In a loop of their own, the lookups wait for memory together.
+Result<void> WorkerCore::find_states() {
+    for (Gathered& one : gathered_) {
+        if (one.cached != nullptr) continue;
+        States& states = one.segment->states;
+        auto found = states.find(one.key);
+        if (found == states.end()) {
+            MR_TRY_VOID(table_->check_key(one.key));
+            auto cached = std::make_unique<Cached>(Cached{std::move(one.key)});
+            const std::string_view key = cached->key;
+            cached_bytes_ += kCachedOverheadBytes + key.size();
+            missing_.emplace_back(cached.get(), &one.segment->keys);
+            found = states.emplace(key, std::move(cached)).first;
+        }
+        one.cached = found->second.get();
+        if (one.cached->state) __builtin_prefetch(one.cached->state->data());
     }
-    gathered_.push_back({std::move(next.event), next.end_offset, &*entry});
     return ok();
 }
 
@@ -125,7 +145,7 @@ void WorkerCore::follow_move(const SegmentKeys& keys, bool leaves) {
     if (keys.is_lost) drop_uncommitted();
     if (MR_MUTANT("state.keep_moved_states") && !keys.is_lost) return;
     for (const auto& [key, cached] : segments_.at(keys.segment).states)
-        cached_bytes_ -= kCachedOverheadBytes + key.size() + state_bytes(cached.state);
+        cached_bytes_ -= kCachedOverheadBytes + key.size() + state_bytes(cached->state);
     segments_.erase(keys.segment);
 }
 
@@ -141,9 +161,9 @@ void WorkerCore::drop_uncommitted() {
 
 Task<Result<void>> WorkerCore::load() {
     std::vector<KeyState> keys;
-    for (const auto& [entry, segment] : missing_) {
-        MR_CO_TRY_VOID(co_await check_routing(entry->first, *segment));
-        keys.push_back({&entry->first, &entry->second.state});
+    for (const auto& [cached, segment] : missing_) {
+        MR_CO_TRY_VOID(co_await check_routing(cached->key, *segment));
+        keys.push_back({&cached->key, &cached->state});
     }
     MR_CO_TRY_VOID(co_await table_->load(keys));
     for (const KeyState& key : keys) cached_bytes_ += state_bytes(*key.state);
@@ -192,10 +212,10 @@ Task<Result<void>> WorkerCore::check_growth(StreamName stream, StreamEpoch first
 
 Result<void> WorkerCore::handle() {
     for (const Gathered& one : gathered_) {
-        Cached& cached = one.entry->second;
+        Cached& cached = *one.cached;
         const bool had_state = cached.state.has_value();
         const std::size_t before = state_bytes(cached.state);
-        Context context{*this, *one.entry};
+        Context context{*this, cached};
         const Result<void> handled = options_.handle(one.event, context);
         cached_bytes_ += state_bytes(cached.state) - before;
         MR_TRY_VOID(handled);
@@ -206,7 +226,7 @@ Result<void> WorkerCore::handle() {
                                                    std::to_string(cached.state->size()) +
                                                    " bytes; the most is 1,000,000"};
         }
-        if ((had_state || cached.state) && !std::exchange(cached.is_changed, true)) changed_.push_back(one.entry);
+        if ((had_state || cached.state) && !std::exchange(cached.is_changed, true)) changed_.push_back(&cached);
         last_event_ = {one.event.segment, one.end_offset};
     }
     gathered_.clear();
@@ -240,8 +260,8 @@ Task<Result<void>> WorkerCore::commit() {
     is_commit_due_ = false;
     std::vector<KeyState> changes;
     changes.reserve(changed_.size());
-    for (States::value_type* entry : changed_) changes.push_back({&entry->first, &entry->second.state});
-    MR_CO_TRY_VOID(table_->prepare(changes, last_event_));
+    for (Cached* cached : changed_) changes.push_back({&cached->key, &cached->state});
+    table_->prepare(changes, last_event_);
     TransactionCores transactions;
     Result<void> done = co_await write_outputs(transactions);
     if (done) done = co_await member_->commit_with(transactions);
@@ -254,7 +274,7 @@ Task<Result<void>> WorkerCore::commit() {
         MR_LOG_WARN("a worker's commit has failed", {"table", options_.table.to_string()}, {"reason", done.error()});
         co_return done;
     }
-    for (States::value_type* entry : std::exchange(changed_, {})) entry->second.is_changed = false;
+    for (Cached* cached : std::exchange(changed_, {})) cached->is_changed = false;
     outputs_.clear();
     output_bytes_ = 0;
     if (cached_bytes_ > options_.memory_bytes / 4 * 3) evict();
@@ -266,10 +286,10 @@ void WorkerCore::evict() {
     const double share = 1 - static_cast<double>(options_.memory_bytes) / 2 / static_cast<double>(cached_bytes_);
     double due = 0;
     for (auto& [id, segment] : segments_) {
-        std::erase_if(segment.states, [&](const States::value_type& entry) {
+        erase_if(segment.states, [&](const States::value_type& entry) {
             if ((due += share) < 1) return false;
             due -= 1;
-            cached_bytes_ -= kCachedOverheadBytes + entry.first.size() + state_bytes(entry.second.state);
+            cached_bytes_ -= kCachedOverheadBytes + entry.first.size() + state_bytes(entry.second->state);
             return true;
         });
     }

@@ -7,7 +7,8 @@
 #pragma once
 
 #include <map>
-#include <unordered_map>
+
+#include <boost/unordered/unordered_flat_map.hpp>
 
 #include "client/group/member.h"
 #include "client/keyed/state_table.h"
@@ -39,10 +40,12 @@ public:
 
 private:
     struct Cached {
-        std::optional<std::string> state;
+        std::string key;
+        std::optional<std::string> state{};
         bool is_changed = false;
     };
-    using States = std::unordered_map<std::string, Cached>;
+    // Each key points into its value.
+    using States = boost::unordered_flat_map<std::string_view, std::unique_ptr<Cached>, std::hash<std::string_view>>;
     struct Segment {
         SegmentKeys keys;
         States states{};
@@ -50,7 +53,9 @@ private:
     struct Gathered {
         Event event;
         std::int64_t end_offset = 0;
-        States::value_type* entry = nullptr;
+        std::string key;
+        Segment* segment = nullptr;
+        Cached* cached = nullptr;
     };
     struct Output {
         std::size_t stream = 0;
@@ -59,7 +64,9 @@ private:
     };
     class Context;
 
+    Result<StateWorker::Outcome> take_events(group::Millis uptime);
     Result<void> add(GroupReader::Next next);
+    Result<void> find_states();
     void follow_move(const SegmentKeys& keys, bool leaves);
     void drop_uncommitted();
     void evict();
@@ -78,8 +85,8 @@ private:
     std::map<SegmentId, Segment> segments_;
     std::size_t cached_bytes_ = 0;
     std::vector<Gathered> gathered_;
-    std::vector<std::pair<States::value_type*, const SegmentKeys*>> missing_;
-    std::vector<States::value_type*> changed_;
+    std::vector<std::pair<Cached*, const SegmentKeys*>> missing_;
+    std::vector<Cached*> changed_;
     std::vector<Output> outputs_;
     std::size_t output_bytes_ = 0;
     EventEnd last_event_;

@@ -26,12 +26,6 @@ Result<std::string> padded(const Layout& layout, Part part, std::string key, cha
                                                   std::to_string(length)};
 }
 
-SegmentId partition_of(const Layout& layout, const std::string& padded_primary) {
-    return std::ranges::lower_bound(layout.partitions, table_key_position(as_bytes(padded_primary)), {},
-                                    &Partition::high)
-        ->id;
-}
-
 Result<void> add_entry(const Layout& layout, Batch& batch, const TableKey& key, std::string_view value,
                        TableVersion expected) {
     MR_TRY(const std::string primary, padded(layout, Part::kPrimary, key.primary));
@@ -45,7 +39,7 @@ Result<void> add_entry(const Layout& layout, Batch& batch, const TableKey& key, 
         return Error{ErrorCode::kTooLarge, "a batch has at most 256 keys and 8 MiB"};
     }
     if (batch.entries.empty()) {
-        batch.partition = partition_of(layout, primary);
+        batch.partition = layout.partitions[layout.partition_of(primary)].id;
     } else if (!as_text(batch.entries.front().key.key).starts_with(primary)) {
         return Error{ErrorCode::kInvalidArgument, "all keys of a batch must have the same primary key"};
     }
@@ -73,6 +67,12 @@ Result<Batch> unless_empty(Batch batch) {
 }
 
 }  // namespace
+
+std::size_t Layout::partition_of(std::string_view padded_primary) const {
+    const double position = table_key_position(as_bytes(padded_primary));
+    return static_cast<std::size_t>(std::ranges::lower_bound(partitions, position, {}, &Partition::high) -
+                                    partitions.begin());
+}
 
 Result<Batch> Layout::batch(const TableKey& key, std::string_view value, TableVersion expected) const {
     Batch result;
@@ -105,7 +105,7 @@ Result<std::vector<Span>> Layout::spans(const TableScan& scan) const {
     std::vector<Span> result;
     if (from > to) return result;
     if (scan.primary) {
-        result.push_back({partition_of(*this, primary), primary + from, primary + to});
+        result.push_back({partitions[partition_of(primary)].id, primary + from, primary + to});
         return result;
     }
     from.resize(key_bytes(), '\0');

@@ -43,6 +43,9 @@ struct Layout {
                static_cast<std::size_t>(config.secondary_key_bytes);
     }
 
+    // Returns the index in `partitions`.
+    std::size_t partition_of(std::string_view padded_primary) const;
+
     // The errors are those that millrace/table.h lists.
     Result<Batch> batch(const TableKey& key, std::string_view value = {}, TableVersion expected = {}) const;
     Result<Batch> batch(const std::vector<TablePut>& puts) const;

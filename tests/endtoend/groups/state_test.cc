@@ -440,14 +440,14 @@ TEST(KeyedState, AGroupHasOnlyWorkersWithStateOrNone) {
 
 TEST(KeyedState, DecodesTheExampleOfItsFormatAndRefusesEveryFlippedBit) {
     using namespace client::keyed;
-    const StagedBatch batch{{SegmentId{1}, 4096}, false, {{Bytes::copy_of("k"), Bytes::copy_of("17")}}};
+    const StagedBatch batch{{SegmentId{1}, 4096}, false, {{"k", "17"}}};
     const Bytes bytes = encode_staged(batch);
     EXPECT_EQ(to_hex(bytes.view().first(bytes.size() - 4)), "01000100000000000000001000000000000001006b020000003137");
-    EXPECT_EQ(decode_staged(bytes).value(), batch);
+    EXPECT_EQ(decode_staged(bytes.view()).value(), batch);
     for (std::size_t bit = 0; bit < 8 * bytes.size(); ++bit) {
         std::string flipped{as_text(bytes)};
         flipped[bit / 8] = static_cast<char>(flipped[bit / 8] ^ (1 << bit % 8));
-        EXPECT_FALSE(decode_staged(Bytes::copy_of(flipped)).ok());
+        EXPECT_FALSE(decode_staged(as_bytes(flipped)).ok());
     }
     const SlotName name{7, 300, 2, 5};
     EXPECT_EQ(parse_slot_key(slot_key(name, 64)), name);
