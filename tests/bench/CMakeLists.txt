@@ -21,6 +21,7 @@ endfunction()
 millrace_bench(transaction SOURCES transaction_bench.cc USES client rpc_grpc rpc runtime_asio runtime base)
 millrace_bench(table_puts SOURCES table_puts_bench.cc USES client rpc_grpc rpc runtime_asio runtime base)
 millrace_bench(queue_drain SOURCES queue_drain_bench.cc USES client base)
+millrace_bench(state SOURCES state_bench.cc USES client rpc_grpc rpc runtime_asio runtime base)
 millrace_bench(controller SOURCES controller_bench.cc USES proto rpc_grpc rpc runtime_asio base)
 # It measures memory through the allocator of the simulated clusters.
 if(NOT MILLRACE_SANITIZER)

@@ -183,6 +183,14 @@ PARTS = [
         ("--millions", "1", "--seconds", "5"),
         needs=(*JAVA, "kcat", load_program("queue_drain")),
     ),
+    Part("state-cost", "state_bench", ("cost",), ("cost", "--cost-millions", "1"), needs=[load_program("state")]),
+    Part(
+        "state-peers",
+        "state_bench",
+        ("rate", "takeover"),
+        ("rate", "takeover", "--millions", "1", "--keys", "100000"),
+        needs=(*JAVA, "kcat", load_program("state")),
+    ),
     Isolated("java-client", "java_client_bench", (), ("--seconds", "0.2", "--warm-ups", "0", "--segments", "1")),
     Isolated("elastic", "flink_bench", ("follow",), ("follow",)),
     Isolated(

@@ -22,7 +22,7 @@ if [[ " $* " == *" --publish "* ]]; then
         zookeeper iproute2 nftables redis-server etcd-server postgresql gnuplot-nox
 fi
 if [[ -z ${MILLRACE:-} ]]; then
-    "$root/scripts/build.sh" release millrace millrace_check_history millrace_{controller,transaction,table_puts,queue_drain,year}_bench
+    "$root/scripts/build.sh" release millrace millrace_check_history millrace_{controller,transaction,table_puts,queue_drain,state,year}_bench
     export MILLRACE=$root/build/release/bin/millrace
 fi
 exec python3 -B "$bench/report.py" "$@"

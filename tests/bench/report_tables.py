@@ -166,6 +166,20 @@ def costs() -> dict[str, Table]:
             ("no work and no order, 4 workers", of("queues", "rate")("records/s, Millrace")),
             ("the same on Kafka 4.4, which does not sync", of("queues", "rate")("records/s, Kafka")),
         ),
+        "state-cost": Table(
+            ("µs of CPU time for an event", "client", "server"),
+            *(
+                (case, *(of("state-cost", "cost")(f"us of the {side}, {case}") for side in ("client", "server")))
+                for case in ("without state", "5,000 keys", "100,000 keys", "100,000 keys, a tenth cached")
+            ),
+        ),
+        "state-peers": Table(
+            ("exactly once", "events/s with 100,000 keys", "seconds to take over ten million keys"),
+            *(
+                (one, of("state-peers", "rate")(f"events/s, {one}"), of("state-peers", "takeover")(f"seconds, {one}"))
+                for one in ("Millrace", "Kafka Streams")
+            ),
+        ),
         "joins": Table(
             ("server", "seconds until a new member has its partitions"),
             *(

@@ -1,0 +1,103 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import java.io.FileReader;
+import java.nio.ByteBuffer;
+import java.util.Locale;
+import java.util.Properties;
+import java.util.concurrent.CountDownLatch;
+import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.clients.consumer.OffsetAndMetadata;
+import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.serialization.Serdes;
+import org.apache.kafka.streams.KafkaStreams;
+import org.apache.kafka.streams.StreamsBuilder;
+import org.apache.kafka.streams.StreamsConfig;
+import org.apache.kafka.streams.processor.StateRestoreListener;
+
+/**
+ * CountKeys SETTINGS EVENTS END: does with Kafka Streams what `millrace_state_bench count` does. The topic has the name
+ * of the application, and END records. The clock starts when the first store begins its restoration, so it leaves out
+ * Java's start and the rebalance.
+ */
+public final class CountKeys implements StateRestoreListener {
+    private static final int STATE_BYTES = 16;
+
+    private final long wanted;
+    private final CountDownLatch handled = new CountDownLatch(1);
+    private volatile long began;
+    private long half;
+    private long ended;
+    private long events;
+    private long sum;
+
+    private CountKeys(long wanted) {
+        this.wanted = wanted;
+    }
+
+    public static void main(String[] arguments) throws Exception {
+        Properties settings = new Properties();
+        try (FileReader file = new FileReader(arguments[0])) {
+            settings.load(file);
+        }
+        settings.put(StreamsConfig.PROCESSING_GUARANTEE_CONFIG, StreamsConfig.EXACTLY_ONCE_V2);
+        settings.put(StreamsConfig.DEFAULT_KEY_SERDE_CLASS_CONFIG, Serdes.ByteArraySerde.class);
+        settings.put(StreamsConfig.DEFAULT_VALUE_SERDE_CLASS_CONFIG, Serdes.ByteArraySerde.class);
+        String name = settings.getProperty(StreamsConfig.APPLICATION_ID_CONFIG);
+        CountKeys counter = new CountKeys(Long.parseLong(arguments[1]));
+        StreamsBuilder builder = new StreamsBuilder();
+        builder.<byte[], byte[]>stream(name).groupByKey().aggregate(() -> new byte[STATE_BYTES], counter::count);
+
+        KafkaStreams streams = new KafkaStreams(builder.build(), settings);
+        streams.setGlobalStateRestoreListener(counter);
+        streams.setUncaughtExceptionHandler(error -> {
+            error.printStackTrace();
+            Runtime.getRuntime().halt(1);
+            return null;
+        });
+        streams.start();
+        counter.handled.await();
+        try (Admin admin = Admin.create(settings)) {
+            while (committed(admin, name) < Long.parseLong(arguments[2])) {
+                Thread.sleep(100);
+            }
+        }
+        counter.print();
+    }
+
+    private static long committed(Admin admin, String group) throws Exception {
+        return admin.listConsumerGroupOffsets(group).partitionsToOffsetAndMetadata().get().values().stream()
+                .mapToLong(OffsetAndMetadata::offset)
+                .sum();
+    }
+
+    private byte[] count(byte[] key, byte[] value, byte[] state) {
+        long count = ByteBuffer.wrap(state).getLong() + 1;
+        sum += count;
+        if (++events == wanted / 2) {
+            half = System.nanoTime();
+        } else if (events == wanted) {
+            ended = System.nanoTime();
+            handled.countDown();
+        }
+        return ByteBuffer.allocate(STATE_BYTES).putLong(count).array();
+    }
+
+    private void print() {
+        double seconds = began == 0 ? 0 : (ended - began) / 1e9;
+        double rate = (wanted - wanted / 2) * 1e9 / (ended - half);
+        System.out.printf(Locale.ROOT, "{\"seconds\": %f, \"rate\": %f, \"sum\": %d}%n", seconds, rate, sum);
+    }
+
+    @Override
+    public void onRestoreStart(TopicPartition partition, String store, long from, long to) {
+        if (began == 0) {
+            began = System.nanoTime();
+        }
+    }
+
+    @Override
+    public void onBatchRestored(TopicPartition partition, String store, long offset, long records) {}
+
+    @Override
+    public void onRestoreEnd(TopicPartition partition, String store, long records) {}
+}
