@@ -8,13 +8,7 @@ project(MillraceExamples LANGUAGES CXX)
 
 find_package(Millrace 0.1 REQUIRED)
 
-foreach(example producer consumer group_reader enricher group_enricher counter)
+foreach(example producer consumer group_reader enricher group_enricher)
   add_executable(${example} ${example}.cc)
   target_link_libraries(${example} PRIVATE Millrace::client)
 endforeach()
-
-find_package(Boost 1.81 CONFIG QUIET)
-if(Boost_FOUND)
-  add_executable(gateway gateway.cc)
-  target_link_libraries(gateway PRIVATE Millrace::client Boost::headers)
-endif()

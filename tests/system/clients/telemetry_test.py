@@ -1,82 +1,90 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The examples gateway and counter give exact counts while the stream scales, and workers are killed and frozen."""
+"""The telemetry project gives exact counts while the stream scales, and workers are killed and frozen."""
 
-import collections
+import contextlib
+import itertools
 import signal
-import socket
-import subprocess
+import threading
 
 from lib import tiers
 from lib.enrichers import EXAMPLES
-from lib.harness import PATIENCE_S, SystemTest, run, succeed, wait_for
+from lib.fleet import Fleet
+from lib.harness import PATIENCE_S, SystemTest, wait_for
 
-MACHINES = 7
 
-
+@tiers.second
 class TelemetryTest(SystemTest):
-    def example(self, name, *arguments):
-        command = [f"{EXAMPLES}/millrace_{name}", self.controller, "fleet", *arguments]
-        process = self.enterContext(subprocess.Popen(command, stdout=subprocess.PIPE))
-        self.addCleanup(process.kill)
-        return process
+    def setUp(self):
+        super().setUp()
+        self.store = self.server("--containers", "2")
+        self.fleet = Fleet(self, self.store.controller, f"{EXAMPLES}/millrace_")
 
-    def cli(self, *arguments):
-        return succeed(*arguments, controller=self.controller)
+    def readings(self):
+        return self.fleet.cli("read", "fleet/readings").decode().splitlines()
 
-    def send(self, count):
-        names = [f"machine-{number % MACHINES}" for number in range(count)]
-        self.sent.update(names)
-        with socket.create_connection(("127.0.0.1", self.port), PATIENCE_S) as connection:
-            connection.sendall("".join(f"{name} 20.5\n" for name in names).encode())
-            connection.shutdown(socket.SHUT_WR)
-            self.assertEqual(connection.makefile().read(), f"stored {count}\n")
-
-    def wait_for_counts(self):
-        def is_counted(name):
-            stored = int(run("table", "get", "fleet/counts", name, controller=self.controller).out or 0)
-            self.assertLessEqual(stored, self.sent[name])
-            return stored == self.sent[name]
-
-        wait_for(lambda: all(map(is_counted, self.sent)), "all counts", pause_s=0.2)
-
-    @tiers.second
     def test_every_count_is_exact(self):
-        self.controller = self.server("--containers", "2").controller
-        self.sent = collections.Counter()
-        self.cli("scope", "create", "fleet")
-        for name in ("readings", "alerts"):
-            self.cli("stream", "create", f"fleet/{name}")
-        gateway = self.example("gateway", "0")
-        self.port = int(gateway.stdout.readline())
-        killed = self.example("counter")
-        self.send(5000)
-        self.wait_for_counts()
+        fleet = self.fleet
+        killed = fleet.start("counter")
+        fleet.send(5000)
+        fleet.wait_for_counts()
 
-        self.cli("stream", "scale", "fleet/readings", "--segments", "4")
-        frozen, last = self.example("counter"), self.example("counter")
-        self.send(5000)
-        self.wait_for_counts()
-        self.send(5000)
+        fleet.cli("stream", "scale", "fleet/readings", "--segments", "4")
+        frozen, last = fleet.start("counter"), fleet.start("counter")
+        fleet.send(5000)
+        fleet.wait_for_counts()
+        fleet.send(5000)
         killed.kill()
         frozen.send_signal(signal.SIGSTOP)
-        self.send(5000)
-        self.wait_for_counts()
+        fleet.send(5000)
+        fleet.wait_for_counts()
         frozen.send_signal(signal.SIGCONT)
-        self.cli("stream", "scale", "fleet/readings", "--segments", "2")
-        self.send(5000)
-        self.wait_for_counts()
+        fleet.cli("stream", "scale", "fleet/readings", "--segments", "2")
+        fleet.send(5000)
+        fleet.wait_for_counts()
 
-        for process in (gateway, frozen, last):
-            process.terminate()
-            self.assertEqual(process.wait(PATIENCE_S), 0)
-        self.wait_for_counts()
-        self.cli("stream", "seal", "fleet/alerts")
+        fleet.stop(fleet.gateway, frozen, last)
+        fleet.wait_for_counts()
+        fleet.cli("stream", "seal", "fleet/alerts")
         alerts = [
             f"{name} has sent {count} readings"
-            for name, total in self.sent.items()
+            for name, total in fleet.sent.items()
             for count in range(1000, total + 1, 1000)
         ]
-        self.assertEqual(sorted(self.cli("read", "fleet/alerts").decode().splitlines()), sorted(alerts))
+        self.assertEqual(sorted(fleet.cli("read", "fleet/alerts").decode().splitlines()), sorted(alerts))
+
+    def test_the_gateway_says_where_it_has_stopped_reading(self):
+        for text, answer in (
+            ("a 1\r\n\r\nb 2\r\n", "stored 2\n"),
+            ("c 3\nd", "stored 1, and the last line has no line break\n"),
+            ("e 5\n#millrace 6\nf 7\n", "stored 1, and the next line does not begin with a machine's name\n"),
+            ("g " + "8" * 200_000 + "\n", "stored 0, and the next line is too long\n"),
+        ):
+            self.assertEqual(self.fleet.answer_to(text), answer)
+        self.assertEqual(self.readings(), ["a 1", "b 2", "c 3", "e 5"])
+
+    def test_sigterm_tells_each_sender_how_many_of_its_readings_are_stored(self):
+        def line(name, number):
+            return f"{name} {number} {'x' * 100}"
+
+        def send_for_ever(name, connection):
+            with contextlib.suppress(OSError):
+                for first in itertools.count(0, 10):
+                    connection.sendall("".join(f"{line(name, first + n)}\n" for n in range(10)).encode())
+
+        connections = {name: self.enterContext(self.fleet.connect()) for name in ("idle", "one", "two")}
+        for name in ("one", "two"):
+            threading.Thread(target=send_for_ever, args=(name, connections[name]), daemon=True).start()
+        wait_for(lambda: self.fleet.cli("read", "fleet/readings", "--count", "1"), "a reading")
+        self.fleet.gateway.terminate()
+        stored = {}
+        for name, connection in connections.items():
+            with connection, connection.makefile() as answer:
+                stored[name] = int(answer.readline().removeprefix("stored "))
+        self.assertEqual(self.fleet.gateway.wait(PATIENCE_S), 0)
+        readings = self.readings()
+        for name, count in stored.items():
+            found = [one for one in readings if one.startswith(name)]
+            self.assertTrue(found == [line(name, number) for number in range(count)], (name, count, len(found)))
 
 
 if __name__ == "__main__":

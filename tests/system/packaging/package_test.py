@@ -11,6 +11,7 @@ import tempfile
 import unittest
 
 from lib import ROOT, tiers
+from lib.fleet import Fleet
 from lib.harness import Server, run
 from lib.releases import interface
 
@@ -100,12 +101,12 @@ class PackageTest(ExamplesTest):
         cls.prefix = os.path.join(cls.directory, "prefix")
         command("cmake", "--install", BUILD, "--prefix", cls.prefix, "--component", "client")
 
-    def build_examples(self, compiler):
-        build = os.path.join(self.directory, compiler)
+    def build_examples(self, compiler, project=""):
+        build = os.path.join(self.directory, compiler + project)
         command(
             "cmake",
             "-S",
-            os.path.join(ROOT, "client", "examples"),
+            os.path.join(ROOT, "client", "examples", project),
             "-B",
             build,
             f"-DCMAKE_PREFIX_PATH={self.prefix}",
@@ -252,6 +253,20 @@ class PackageTest(ExamplesTest):
         for compiler in COMPILERS:
             with self.subTest(compiler=compiler):
                 self.write_read_and_resume(self.build_examples(compiler))
+
+    @tiers.second
+    def test_the_telemetry_project_counts_readings(self):
+        server = Server(os.path.join(self.directory, "telemetry")).start()
+        self.addCleanup(server.close)
+        for number, compiler in enumerate(COMPILERS):
+            with self.subTest(compiler=compiler):
+                build = self.build_examples(compiler, "telemetry")
+                command("ctest", "--test-dir", build, "--output-on-failure")
+                fleet = Fleet(self, server.controller, f"{build}/", f"fleet{number}")
+                counter = fleet.start("counter")
+                fleet.send(10)
+                fleet.wait_for_counts()
+                fleet.stop(fleet.gateway, counter)
 
 
 # The project's compiler flags must not reach the library, which would fail to build. The library's flags must not reach

@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The service's logic. It takes any Client, so a test can pass the one in memory.
+#pragma once
+
+#include <millrace/client.h>
+
+#include <algorithm>
+#include <cctype>
+#include <memory>
+#include <string>
+
+namespace telemetry {
+
+inline constexpr long kAlertEvery = 1000;
+
+// A reading looks like "machine-17 20.5". The machine is its routing key.
+inline std::string machine_of(std::string_view reading) { return std::string{reading.substr(0, reading.find(' '))}; }
+
+// A key that the table refuses would stop every counter, so the gateway lets only these names in.
+inline bool is_machine(std::string_view name) {
+    const auto is_allowed = [](unsigned char c) { return std::isalnum(c) != 0 || c == '-' || c == '.' || c == '_'; };
+    return !name.empty() && name.size() <= 64 && std::ranges::all_of(name, is_allowed);
+}
+
+inline millrace::Result<void> count_reading(const millrace::Event&, millrace::KeyContext& machine) {
+    const long count = (machine.state ? std::stol(*machine.state) : 0) + 1;
+    machine.state = std::to_string(count);
+    if (count % kAlertEvery != 0) return millrace::ok();
+    return machine.write(0, machine.name, machine.name + " has sent " + *machine.state + " readings");
+}
+
+// Joins the group SCOPE/counter, which counts the readings of each machine in SCOPE/readings into the table
+// SCOPE/counts. Every thousandth reading of a machine goes to SCOPE/alerts. Both streams must exist.
+inline millrace::Result<std::unique_ptr<millrace::StateWorker>> join_counters(millrace::Client& client,
+                                                                              const std::string& scope) {
+    const millrace::GroupName group{scope, "counter"};
+    MR_TRY_VOID(client.groups().create(group, {.streams = {{{scope, "readings"}}}}));
+    const auto key = [](const millrace::Event& event) { return machine_of(millrace::as_text(event.payload)); };
+    return client.groups().join_with_state(group, {.table = {scope, "counts"},
+                                                   .outputs = {{scope, "alerts"}},
+                                                   .key = key,
+                                                   .handle = count_reading,
+                                                   .takeover_timeout = std::chrono::seconds{3}});
+}
+
+}  // namespace telemetry
