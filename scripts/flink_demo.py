@@ -8,10 +8,8 @@ output of both, and plots the run. The samples stay in WORK_DIRECTORY/run.json. 
 
 import collections
 import contextlib
-import itertools
 import json
 import os
-import signal
 import subprocess
 import sys
 import threading
@@ -19,12 +17,12 @@ import time
 import urllib.request
 from collections.abc import Callable
 from pathlib import Path
-from typing import IO, Any, NamedTuple
+from typing import Any, NamedTuple
+
+from demo_parts import MILLRACE, PATIENCE_S, ROOT, Load, exit_on_signals, millrace, plot_steps, say, wait_for
 
 from local_cluster.ports import free_block
 
-ROOT = Path(__file__).resolve().parents[1]
-MILLRACE = os.environ.get("MILLRACE", str(ROOT / "build/release/bin/millrace"))
 TOPIC = "clicks"
 INPUT, OUTPUT = f"kafka/{TOPIC}", "kafka/counts"
 NODES = 3
@@ -34,7 +32,6 @@ LOW, HIGH = 500, 4000
 TARGET = 660
 SLOTS = 8
 PLATEAU_S = 15
-PATIENCE_S = 300
 
 
 class Sample(NamedTuple):
@@ -45,37 +42,8 @@ class Sample(NamedTuple):
     nodes: int = NODES
 
 
-def say(text: str) -> None:
-    print(f"     {text}", flush=True)
-
-
-def millrace(*arguments: str) -> str:
-    return subprocess.run([MILLRACE, *arguments], check=True, stdout=subprocess.PIPE, text=True).stdout
-
-
 def value_of(number: int) -> str:
     return f"user{number % KEYS} {number}"
-
-
-class Load(threading.Thread):
-    """Writes lines "KEY:KEY NUMBER" at a rate, until that rate is 0."""
-
-    def __init__(self, pipe: IO[str]) -> None:
-        super().__init__(daemon=True)
-        self.pipe = pipe
-        self.rate = LOW
-        self.written = 0
-
-    def run(self) -> None:
-        due, last = 0.0, time.monotonic()
-        with contextlib.suppress(BrokenPipeError), self.pipe:
-            while self.rate > 0:
-                time.sleep(0.02)
-                now = time.monotonic()
-                due, last = due + self.rate * (now - last), now
-                self.pipe.write("".join(f"user{n % KEYS}:{value_of(n)}\n" for n in range(self.written, int(due))))
-                self.pipe.flush()
-                self.written = int(due)
 
 
 class Demo:
@@ -149,14 +117,7 @@ class Demo:
         return len(json.loads(done.stdout)["segments"]) if done.returncode == 0 else 0
 
     def wait_for(self, what: str, condition: Callable[[], object]) -> None:
-        until = time.monotonic() + PATIENCE_S
-        while not condition():
-            for name, process in self.processes.items():
-                if process.poll() is not None:
-                    sys.exit(f"{name} ended while we waited for {what}; see {self.work}/{name}.log.")
-            if time.monotonic() > until:
-                sys.exit(f"Waited {PATIENCE_S} s in vain for {what}.")
-            time.sleep(0.5)
+        wait_for(what, condition, self.processes, self.work)
 
     def start_job(self) -> None:
         settings = {
@@ -195,7 +156,7 @@ class Demo:
             self.start("consumer", *self.kcat(*options), stdout=consumed.fileno())
         writer = self.start("producer", *self.kcat("-P", "-K:", "-X", "enable.idempotence=true"))
         assert writer.stdin
-        load = Load(writer.stdin)
+        load = Load(writer.stdin, LOW, lambda number: f"user{number % KEYS}:{value_of(number)}")
         began = time.monotonic()
         load.start()
 
@@ -257,47 +218,20 @@ class Demo:
 
 
 def plot(samples: list[Sample]) -> str:
-    """Returns an SVG picture with one panel for each curve."""
-    left, width, height, pitch = 60, 680, 80, 125
-    end = samples[-1].seconds
-    parts = ['<rect width="100%" height="100%" fill="white"/>']
     panels = (
         ("Load of the Kafka producer, in records a second", "#555555", [sample.load for sample in samples]),
         ("Segments of the topic's one partition", "#1f6fb2", [sample.segments for sample in samples]),
         ("Parallelism of the Flink job", "#c2570c", [sample.parallelism for sample in samples]),
     )
-    places = [left + width * sample.seconds / end for sample in samples]
-    for number, (title, colour, values) in enumerate(panels):
-        floor = 35 + height + number * pitch
-        parts.append(f'<text x="{left}" y="{floor - height - 12}" fill="{colour}" font-weight="bold">{title}</text>')
-        for level in sorted({min(values), max(values)}):
-            y = floor - height * level / max(values)
-            parts.append(f'<path d="M{left} {y:.0f}h{width}" stroke="#dddddd"/>')
-            parts.append(f'<text x="{left - 8}" y="{y + 4:.0f}" text-anchor="end">{level:,}</text>')
-        changes = [next(run) for _, run in itertools.groupby(zip(places, values, strict=True), lambda pair: pair[1])]
-        steps = "".join(f"H{x:.0f}V{floor - height * value / max(values):.0f}" for x, value in changes[1:])
-        curve = f"M{left} {floor - height * values[0] / max(values):.0f}{steps}H{left + width}"
-        parts.append(f'<path d="{curve}V{floor}H{left}Z" fill="{colour}" fill-opacity="0.12"/>')
-        parts.append(f'<path d="{curve}" fill="none" stroke="{colour}" stroke-width="2"/>')
-    bottom = 35 + height + 2 * pitch + 20
-    for x in [x for x, sample in zip(places, samples, strict=True) if sample.nodes < NODES][:1]:
-        parts.append(f'<path d="M{x:.0f} 28V{bottom - 20}" stroke="#b91c1c" stroke-dasharray="4 4"/>')
-        parts.append(f'<text x="{x + 6:.0f}" y="{35 + height - 8}" fill="#b91c1c">a node dies</text>')
-    for seconds in range(0, int(end) + 1, 15 if end < 200 else 60):
-        parts.append(
-            f'<text x="{left + width * seconds / end:.0f}" y="{bottom}" text-anchor="middle">{seconds} s</text>'
-        )
-    size = f'width="{left + width + 25}" height="{bottom + 15}"'
-    head = f'<svg xmlns="http://www.w3.org/2000/svg" {size} font-family="sans-serif" font-size="13">'
-    return "\n".join([head, *parts, "</svg>", ""])
+    deaths = [(sample.seconds, "a node dies") for sample in samples if sample.nodes < NODES]
+    return plot_steps([sample.seconds for sample in samples], panels, deaths[:1])
 
 
 def main() -> None:
     if len(sys.argv) != 3:
         sys.exit(__doc__)
     work, picture = (Path(argument).resolve() for argument in sys.argv[1:])
-    for number in (signal.SIGINT, signal.SIGTERM):
-        signal.signal(number, lambda *_: sys.exit("Interrupted."))
+    exit_on_signals()
     with contextlib.ExitStack() as stack:
         demo = Demo(work, stack)
         demo.start_cluster()
