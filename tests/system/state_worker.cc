@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// state_worker CONTROLLERS MEMORY_BYTES: a worker of cluster/state_test.py. Its state depends on the order of events,
+// and is sometimes removed. A line "SIGNAL TEXT" on stdin makes it send itself that signal when its client next logs
+// the text, which aims a fault at a step of a commit. It closes at the end of stdin.
+#include <unistd.h>
+
+#include <atomic>
+#include <csignal>
+#include <iostream>
+#include <mutex>
+#include <thread>
+
+#include "common/telemetry/log.h"
+#include "millrace/client.h"
+
+namespace millrace {
+namespace {
+
+class Trap {
+public:
+    void set(int signal, std::string text) {
+        const std::lock_guard lock{mutex_};
+        signal_ = signal;
+        text_ = std::move(text);
+    }
+
+    void look_at(LogLevel level, std::string_view line) {
+        const std::lock_guard lock{mutex_};
+        if (level > LogLevel::kDebug) std::cerr << line << std::endl;
+        if (signal_ == 0 || line.find(text_) == std::string_view::npos) return;
+        std::cout << R"({"signal": )" << signal_ << "}" << std::endl;
+        std::raise(std::exchange(signal_, 0));
+    }
+
+private:
+    std::mutex mutex_;
+    int signal_ = 0;
+    std::string text_;
+};
+
+// An event is "KEY NUMBER".
+Result<void> advance(const Event& event, KeyContext& key) {
+    const std::string text{as_text(event.payload)};
+    const std::string before = key.state.value_or("0");
+    const long after = (std::stol(before) * 31 + std::stol(text.substr(key.name.size()))) % 1'000'003;
+    key.state = after % 11 == 0 ? std::nullopt : std::optional{std::to_string(after)};
+    return key.write(0, key.name, text + " " + before);
+}
+
+Result<void> work(const std::string& controllers, std::size_t memory, Trap& trap, const std::atomic<bool>& closes) {
+    const auto log = [&trap](LogLevel level, std::string_view line) { trap.look_at(level, line); };
+    MR_TRY(const auto client, Client::create({.controller = controllers, .log = log}));
+    const auto key = [](const Event& event) {
+        const std::string_view text = as_text(event.payload);
+        return std::string{text.substr(0, text.find(' '))};
+    };
+    MR_TRY(const auto worker,
+           client->groups().join_with_state({"s", "g"}, {.table = {"s", "states"},
+                                                         .outputs = {{"s", "results"}},
+                                                         .key = key,
+                                                         .handle = advance,
+                                                         .memory_bytes = memory,
+                                                         .commit_interval = std::chrono::milliseconds{500},
+                                                         .name = std::to_string(::getpid()),
+                                                         .takeover_timeout = std::chrono::seconds{3}}));
+    while (!closes) MR_TRY_VOID(worker->process(std::chrono::milliseconds{100}));
+    return worker->close();
+}
+
+}  // namespace
+}  // namespace millrace
+
+int main(int count, char** arguments) {
+    if (count != 3) {
+        std::cerr << "usage: millrace_state_worker CONTROLLERS MEMORY_BYTES\n";
+        return 2;
+    }
+    millrace::log_line::set_level(millrace::log_line::Level::kDebug);
+    millrace::Trap trap;
+    std::atomic<bool> closes = false;
+    std::thread commands{[&] {
+        int signal = 0;
+        for (std::string text; std::getline(std::cin >> signal >> std::ws, text);) trap.set(signal, text);
+        closes = true;
+    }};
+    const auto done = millrace::work(arguments[1], std::strtoul(arguments[2], nullptr, 10), trap, closes);
+    if (!done) std::cerr << done.error().to_string() << std::endl;
+    // The other thread may still wait for a command.
+    std::_Exit(done ? 0 : 1);
+}
