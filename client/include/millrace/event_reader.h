@@ -75,10 +75,28 @@ struct ReaderStats {
     std::uint64_t retries = 0;         // of failed reads
 };
 
-class EventReader {
+// The calls that an EventReader and a GroupReader share.
+class ReaderBase {
 public:
-    virtual ~EventReader() = default;
+    virtual ~ReaderBase() = default;
 
+    // Calls `ready` when next() with a timeout of 0 may return more than kTimedOut.
+    virtual void when_ready(Ready ready) {
+        if (ready) ready();
+    }
+    // Any thread. Makes the present wait of next(), or else the following one, end at once with kTimedOut.
+    virtual void interrupt() {}
+    // Any thread.
+    virtual ReaderStats stats() const { return {}; }
+    // Any thread. Asks the servers for the bytes after the returned events, including 8 for each event. A group's
+    // reader counts only the segments that it holds.
+    virtual Result<std::int64_t> lag() {
+        return Error{ErrorCode::kUnsupported, "this reader does not implement lag()"};
+    }
+};
+
+class EventReader : public ReaderBase {
+public:
     enum class Outcome : std::uint8_t { kEvent, kTimedOut, kEndOfStream };
     struct Next {
         Outcome outcome = Outcome::kTimedOut;
@@ -96,19 +114,6 @@ public:
 
     // The position after the last event that next() returned. A reader started there continues with the next event.
     virtual Position position() const = 0;
-
-    // Calls `ready` when next() with a timeout of 0 may return more than kTimedOut.
-    virtual void when_ready(Ready ready) {
-        if (ready) ready();
-    }
-    // Any thread. Makes the present wait of next(), or else the following one, end at once with kTimedOut.
-    virtual void interrupt() {}
-    // Any thread.
-    virtual ReaderStats stats() const { return {}; }
-    // Any thread. Asks the servers for the bytes between position() and the tail, including 8 for each event.
-    virtual Result<std::int64_t> lag() {
-        return Error{ErrorCode::kUnsupported, "this reader does not implement lag()"};
-    }
 };
 
 }  // namespace millrace

@@ -142,10 +142,10 @@ struct TimeWindow {
 };
 
 // A member of a group. Only one thread may use it at a time.
-class GroupReader {
+class GroupReader : public ReaderBase {
 public:
     // Without close(), the reader leaves at its last stored position, and the group repeats the events after it.
-    virtual ~GroupReader() = default;
+    ~GroupReader() override = default;
 
     enum class Outcome : std::uint8_t {
         kEvent,
@@ -188,17 +188,6 @@ public:
     // Any thread; only with finish_by_hand. Declares this event and the earlier ones of its segment finished. The
     // reader stores that within its store_interval, or at commit().
     virtual void finish(const Next& /*event*/) {}
-
-    // These three are like those of EventReader.
-    virtual void when_ready(Ready ready) {
-        if (ready) ready();
-    }
-    virtual void interrupt() {}
-    virtual ReaderStats stats() const { return {}; }
-    // Any thread. Asks the servers for the bytes after the returned events, in the segments that this reader holds.
-    virtual Result<std::int64_t> lag() {
-        return Error{ErrorCode::kUnsupported, "this reader does not implement lag()"};
-    }
 
     // The forms that do not wait. With a bookmark, next() fails with kFailedPrecondition until the commit has ended.
     virtual void commit_async(Completion<void> done) { done(commit()); }
