@@ -65,7 +65,7 @@ public:
     }
 
     Executor executor;
-    SimClock& clock;
+    Clock& clock;
     Trace& trace;
     SeededRandom random;
     const Conditions& conditions;

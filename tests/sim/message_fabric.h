@@ -10,7 +10,7 @@
 #include "common/runtime/random.h"
 #include "tests/sim/conditions.h"
 #include "tests/sim/message_network.h"
-#include "tests/sim/sim_clock.h"
+#include "tests/sim/trace.h"
 
 namespace millrace::sim {
 
@@ -18,7 +18,7 @@ class MessageFabric {
 public:
     struct Seams {
         Executor executor;
-        SimClock& clock;
+        Clock& clock;
         Trace& trace;
         std::uint64_t seed;
         const Conditions& conditions;

@@ -29,7 +29,7 @@
 #include <vector>
 
 #include "common/runtime/disk.h"
-#include "tests/sim/sim_clock.h"
+#include "tests/sim/trace.h"
 
 namespace millrace::sim {
 
@@ -78,7 +78,7 @@ public:
 class SimDisk {
 public:
     struct Seams {
-        SimClock& clock;
+        Clock& clock;
         Trace& trace;
         std::uint64_t seed;
     };

@@ -78,7 +78,7 @@ public:
     void end_session(SessionState& session);
     void lose_power();
 
-    SimClock& clock;
+    Clock& clock;
     Trace& trace;
     std::string name;
     SeededRandom random;

@@ -106,7 +106,7 @@ public:
     void ways_opened();
 
     Executor executor;
-    SimClock& clock;
+    Clock& clock;
     Trace& trace;
     SeededRandom random;
     NetworkOptions options;

@@ -24,7 +24,7 @@
 #include "common/runtime/network.h"
 #include "common/runtime/random.h"
 #include "tests/sim/message_fabric.h"
-#include "tests/sim/sim_clock.h"
+#include "tests/sim/trace.h"
 
 namespace millrace::sim {
 
@@ -65,7 +65,7 @@ class NetworkFabric {
 public:
     struct Seams {
         Executor executor;
-        SimClock& clock;
+        Clock& clock;
         Trace& trace;
         std::uint64_t seed;
     };

@@ -44,7 +44,11 @@ class SimRpc final : public rpc::Rpc {
 public:
     // Belongs to the node's current process. World and node must outlive its servers and channels. `faults` may be
     // shared.
-    SimRpc(World& world, Node& node, std::shared_ptr<const RpcFaults> faults = {});
+    SimRpc(World& world, Node& node, std::shared_ptr<const RpcFaults> faults = {})
+        : SimRpc{node.runtime(), node.name(), node.messages(), world.random(), std::move(faults)} {}
+    // For a host outside a world. Each server and channel draws its seed from `seeds`.
+    SimRpc(Runtime runtime, std::string host, MessageSession& messages, Random& seeds,
+           std::shared_ptr<const RpcFaults> faults = {});
 
     // kInUse: the port is taken. kInvalidArgument: not an address of this node.
     Task<Result<std::unique_ptr<rpc::Server>>> serve(Endpoint listen, std::map<std::string, rpc::Handler> handlers,
@@ -52,10 +56,10 @@ public:
     std::unique_ptr<rpc::Channel> channel(Endpoint target) override;
 
 private:
-    World& world_;
-    Node& node_;
     Runtime runtime_;
+    std::string host_;
     MessageSession& messages_;
+    Random& seeds_;
     std::shared_ptr<const RpcFaults> faults_;
 };
 
