@@ -2,8 +2,9 @@
 #
 # client: the C++ client library: event writer, event reader, stream manager; public headers in include/millrace.
 millrace_library(client
-  SOURCES access/connector.cc access/login.cc access/profile.cc access/tokens.cc batch/batch.cc
+  SOURCES access/connector.cc access/grpc_connector.cc access/login.cc access/profile.cc access/tokens.cc batch/batch.cc
     bookmark/bookmark_calls.cc bookmark/bookmark_manager.cc bridge/contact_log.cc bridge/drains.cc bridge/fork.cc
+    bridge/library_thread.cc
     bytes/byte_reader.cc bytes/byte_segment.cc bytes/byte_writer.cc client.cc control/controller_client.cc
     control/controller_list.cc control/controllers.cc group/balance.cc group/bookmarking.cc group/calls.cc
     group/codec.cc group/config.cc group/duties.cc group/feed.cc group/frontier.cc group/group_admin.cc
@@ -25,6 +26,8 @@ millrace_library(client
     writer/successor_finder.cc writer/time_notes.cc writer/topic_check.cc writer/writer_core.cc
     writer/writer_records.cc writer/writer_time.cc
   USES base config runtime runtime_asio model wire transport rpc rpc_grpc proto tls)
+# In a batch with other sources, it would draw gRPC into the in-memory server.
+set_source_files_properties(access/grpc_connector.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_include_directories(millrace_client PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}/include)
 if(NOT MILLRACE_SANITIZER)
   add_subdirectory(package)

@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The client factory. Only this file binds the client to a real event loop with its own thread.
+// The public client, which binds the core to a real event loop with its own thread.
 #include "millrace/client.h"
 
-#include <csignal>
 #include <thread>
 #include <utility>
 
 #include "client/access/connector.h"
 #include "client/batch/batch.h"
 #include "client/bookmark/bookmark_calls.h"
+#include "client/bridge/library_thread.h"
 #include "client/bytes/byte_streams.h"
 #include "client/client_core.h"
 #include "client/group/group_manager.h"
@@ -21,57 +21,18 @@
 #include "client/table/table_manager.h"
 #include "client/transaction/transactional_writer.h"
 #include "client/writer/event_writer.h"
-#include "common/runtime/asio/asio_runtime.h"
-#include "common/telemetry/log.h"
-#include "common/telemetry/thread_log.h"
 
 namespace millrace {
 
 namespace {
 
-// An event loop on a thread of its own. Call stop() before destruction.
-struct ClientThread {
-    // All other threads descend from this one, and inherit its mask. So the program's signals reach only its own
-    // threads.
-    explicit ClientThread(decltype(ClientOptions::log) log) {
-        sigset_t blocked;
-        sigset_t before;
-        ::sigfillset(&blocked);
-        for (const int fault : {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGABRT, SIGTRAP, SIGSYS, SIGPROF})
-            ::sigdelset(&blocked, fault);
-        ::pthread_sigmask(SIG_BLOCK, &blocked, &before);
-        runtime.start_thread("millrace-client");
-        ::pthread_sigmask(SIG_SETMASK, &before, nullptr);
-        if (!log) return;
-        post(runtime.executor(), [log = std::move(log)] {
-            log_line::thread_observer() = [log](log_line::Level level, std::string_view line) {
-                log(static_cast<LogLevel>(level), line);
-            };
-        });
-    }
-
-    client::Home find_home() {
-        const client::Home nobody{runtime.executor(), std::thread::id{}};
-        const auto thread = client::block_on<std::thread::id>(
-            nobody, []() -> Task<Result<std::thread::id>> { co_return std::this_thread::get_id(); });
-        return {runtime.executor(), thread.value()};
-    }
-    void stop() {
-        runtime.stop();
-        runtime.join();
-    }
-
-    client::ForkWatch fork_watch;
-    AsioRuntime runtime{AsioRuntimeOptions{.disk_threads = 1, .blocking_threads = 1, .seed = std::nullopt}};
-};
-
 // The part of a client that lasts until its last writer is gone too.
 struct ClientParts {
-    ClientParts(const ClientOptions& options, std::unique_ptr<ClientThread> thread_in, client::Home home,
+    ClientParts(const ClientOptions& options, std::unique_ptr<client::LibraryThread> thread_in,
                 std::unique_ptr<client::Connector> connector_in)
         : thread{std::move(thread_in)},
           connector{std::move(connector_in)},
-          core{connector->runtime(), home, connector->rpc(), connector->controllers(),
+          core{connector->runtime(), thread->home(), connector->rpc(), connector->controllers(),
                client::Timeouts{options.connect_timeout, options.retry_timeout}} {
         core.tokens.set_policy(connector->token_policy());
         core.connections.asks_for_compression = options.compress;
@@ -84,7 +45,7 @@ struct ClientParts {
         delete parts;
     }
 
-    std::unique_ptr<ClientThread> thread;
+    std::unique_ptr<client::LibraryThread> thread;
     std::unique_ptr<client::Connector> connector;
     client::ClientCore core;
 };
@@ -169,20 +130,18 @@ Result<void> check_timeout(std::string_view name, std::chrono::milliseconds valu
 
 }  // namespace
 
-Result<std::unique_ptr<Client>> Client::create(ClientOptions options) {
+Result<std::unique_ptr<Client>> client::make_client(const ClientOptions& options, const OpenConnector& open) {
     MR_TRY_VOID(check_timeout("connect_timeout", options.connect_timeout, false));
     MR_TRY_VOID(check_timeout("retry_timeout", options.retry_timeout, true));
-    MR_TRY_VOID(client::check_not_forked());
-    auto thread = std::make_unique<ClientThread>(options.log);
-    const client::Home home = thread->find_home();
-    auto connector = client::block_on<std::unique_ptr<client::Connector>>(
-        home, [&] { return client::Connector::open(thread->runtime.bundle(), options); });
-    if (!connector) {
-        thread->stop();
-        return std::move(connector).error();
-    }
-    std::shared_ptr<ClientParts> parts{new ClientParts{options, std::move(thread), home, std::move(*connector)},
-                                       ClientParts::destroy};
+    MR_TRY_VOID(check_not_forked());
+    auto thread = std::make_unique<LibraryThread>("millrace-client", options.log);
+    // The core's first channel starts gRPC's threads, which must inherit the mask of the client's thread.
+    const auto assemble = [&]() -> Task<Result<ClientParts*>> {
+        MR_CO_TRY(auto connector, co_await open(thread->runtime()));
+        co_return new ClientParts{options, std::move(thread), std::move(connector)};
+    };
+    MR_TRY(ClientParts* const made, block_on<ClientParts*>(thread->home(), assemble));
+    std::shared_ptr<ClientParts> parts{made, ClientParts::destroy};
     return std::unique_ptr<Client>{std::make_unique<ClientOnAThread>(std::move(parts))};
 }
 

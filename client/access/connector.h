@@ -4,6 +4,7 @@
 // Thread rule: executor-confined. Lifetime: it outlives its channels, and every user of runtime().
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <vector>
 
@@ -18,6 +19,14 @@ class Connector {
 public:
     // Reads the TLS files, but connects to nothing. kInvalidArgument names the option or the file that is wrong.
     static Task<Result<std::unique_ptr<Connector>>> open(Runtime plain, ClientOptions options);
+    // `network` reaches the segment stores; if it is null, that of `plain` does.
+    Connector(Runtime plain, std::vector<Endpoint> controllers, std::unique_ptr<Network> network,
+              std::unique_ptr<rpc::Rpc> rpc, TokenPolicy token_policy = {})
+        : plain_{std::move(plain)},
+          controllers_{std::move(controllers)},
+          network_{std::move(network)},
+          rpc_{std::move(rpc)},
+          token_policy_{token_policy} {}
 
     const std::vector<Endpoint>& controllers() const { return controllers_; }
     rpc::Rpc& rpc() { return *rpc_; }
@@ -26,14 +35,16 @@ public:
     TokenPolicy token_policy() const { return token_policy_; }
 
 private:
-    explicit Connector(Runtime plain) : plain_{plain} {}
-
     Runtime plain_;
     std::vector<Endpoint> controllers_;
-    std::unique_ptr<Network> tls_network_;  // null without TLS
+    std::unique_ptr<Network> network_;
     std::unique_ptr<rpc::Rpc> rpc_;
     TokenPolicy token_policy_;
 };
+
+// Client::create(), with any connector. `open` runs on the new client's thread. Any thread.
+using OpenConnector = std::function<Task<Result<std::unique_ptr<Connector>>>(Runtime plain)>;
+Result<std::unique_ptr<Client>> make_client(const ClientOptions& options, const OpenConnector& open);
 
 // Whether the options turn TLS on.
 bool uses_tls(const ClientOptions& options);
