@@ -9,6 +9,7 @@
 #include "client/access/connector.h"
 #include "client/batch/batch.h"
 #include "client/bookmark/bookmark_calls.h"
+#include "client/bridge/home_object.h"
 #include "client/bridge/library_thread.h"
 #include "client/bytes/byte_streams.h"
 #include "client/client_core.h"
@@ -108,6 +109,15 @@ public:
 
     Result<std::unique_ptr<Queue>> open_queue(const GroupName& share_group) override {
         return client::open_queue(core_, share_group);
+    }
+
+    void abandon() override {
+        client::start_at_home<void>(core_,
+                                    [&core = core_]() -> Task<Result<void>> {
+                                        co_await core.abandon();
+                                        co_return ok();
+                                    },
+                                    {});
     }
 
 private:

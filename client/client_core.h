@@ -51,6 +51,14 @@ public:
         return {runtime.clock, timeouts.connect, timeouts.retry, kFailoverAllowance};
     }
 
+    // Fails all calls, also later ones. close() must still follow.
+    Task<void> abandon() {
+        drains.give_up_all();
+        locations.shut();
+        co_await controller.close();
+        co_await pool.close();
+    }
+
     Task<void> close() {
         // A writer that has run out of time may still be calling the controller, and the gate would wait for that.
         if (!co_await drains.finish_all()) co_await controller.close();

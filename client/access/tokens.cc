@@ -74,7 +74,7 @@ Task<Result<TokenPtr>> Tokens::get(Need need, std::function<bool()> stopping) {
     MR_CO_TRY(const Gate::Pass pass, gate_.enter());
     const auto fetching = fetch({need.stream, need.permission});
     while (!fetching->answer) {
-        if (stopping()) co_return Error{ErrorCode::kClosed, "the client is closing"};
+        if (stopping()) co_return closing_error();
         co_await fetching->changed.wait();
     }
     const Result<TokenPtr>& answer = *fetching->answer;

@@ -58,6 +58,9 @@ public:
 
     // Returns false if a drain has not ended in time.
     Task<bool> finish_all() { return wait_for({open_.begin(), open_.end()}); }
+    void give_up_all() {
+        for (const DrainPtr& drain : open_) drain->give_up();
+    }
 
 private:
     Task<bool> wait_for(std::vector<DrainPtr> drains);

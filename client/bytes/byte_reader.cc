@@ -77,6 +77,7 @@ public:
     }
 
     Result<Next> read(std::size_t at_most, std::chrono::milliseconds timeout) override {
+        MR_TRY_VOID(check_not_forked());
         if (at_most == 0)
             return Error{ErrorCode::kInvalidArgument, "ByteReader::read() needs room for at least 1 byte"};
         if (piece_.empty()) {
@@ -93,6 +94,7 @@ public:
     std::int64_t offset() const override { return offset_; }
 
     Result<void> seek(std::int64_t offset) override {
+        MR_TRY_VOID(check_not_forked());
         if (offset >= offset_ && std::cmp_less_equal(offset - offset_, piece_.size())) {
             skip(static_cast<std::size_t>(offset - offset_));
             return ok();

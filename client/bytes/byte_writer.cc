@@ -51,7 +51,7 @@ struct ByteSender final : Drain {
         if (unstored_bytes > 0 && !std::exchange(is_loss_known, true)) {
             MR_LOG_ERROR("a byte writer has ended with unacknowledged bytes, which may be lost",
                          {"stream", segment.stream().to_string()}, {"bytes", unstored_bytes},
-                         {"cause", failure ? failure->detail() : "no acknowledgement came within connect_timeout"},
+                         {"cause", failure ? failure->detail() : "no acknowledgement came in time"},
                          {"advice", "call flush(), which waits longer and returns the outcome"});
         }
         refuse();

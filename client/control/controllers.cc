@@ -147,7 +147,8 @@ Task<Result<Controllers::Answer>> Controllers::call_once(Request change, Request
 
 Task<Result<Controllers::Answer>> Controllers::repeat(std::string method, std::string body,
                                                       CallTimeouts call_timeouts) {
-    MR_CO_TRY(const Gate::Pass pass, gate_.enter());
+    const Result<Gate::Pass> pass = gate_.enter();
+    if (!pass) co_return closing_error();
     const MonotonicTime end = runtime_.clock.now() + call_timeouts.tries;
     const Deadline reply_by{end + call_timeouts.reply};
     Backoff backoff = kRetryBackoff;
@@ -166,12 +167,13 @@ Task<Result<Controllers::Answer>> Controllers::repeat(std::string method, std::s
             co_return Answer{std::move(reply).value(), fate};
         }
         if (reply.error().fate() == Fate::kUnknown) fate = Fate::kUnknown;
+        if (gate_.closed()) reply = closing_error();
         if (fate == Fate::kUnknown) reply = std::move(reply).error().with_unknown_fate();
         Error error = std::move(reply).error();
         if (error.is(ErrorCode::kUnsupported)) co_return not_offered(address, method, error);
         // A discovered controller's certificate may lack the listed name, so its refusal is not final.
         if (refused) refusal = error;
-        if ((!is_worth_retry(error) && (!refused || member->given || !several())) || gate_.closed()) co_return error;
+        if (!is_worth_retry(error) && (!refused || member->given || !several())) co_return error;
         // Retrying is useless until an operator intervenes, for example to free a full disk.
         if (call_timeouts.changes && error.is(ErrorCode::kFailedPrecondition)) co_return error;
         // A controller that stops cancels the calls that it has not finished.
@@ -206,7 +208,7 @@ Task<Result<Controllers::Answer>> Controllers::repeat(std::string method, std::s
 
 Task<Result<std::string>> Controllers::attempt(MemberPtr member, std::string method, std::string body,
                                                Deadline reply_by, CallTimeouts call_timeouts) {
-    if (gate_.closed()) co_return Error{ErrorCode::kClosed, "the client is closing"};
+    if (gate_.closed()) co_return closing_error();
     if (rpc_ == nullptr) co_return co_await send(member, std::move(method), std::move(body), reply_by);
 
     // A channel cannot cancel a single call, so the call runs in the background and may outlive this wait.

@@ -252,6 +252,8 @@ Task<Result<void>> Member::commit() {
         co_return Error{ErrorCode::kFenced, what + ": its group was reset, or took it for dead"};
     if (commits_done_ >= ticket) co_return ok();
     const auto failure = inbox_.failure();
+    if (client_.locations.is_shut())
+        co_return Error{ErrorCode::kClosed, what + ": its client is closed", Fate::kUnknown};
     // If the reply to the reader's last record is lost, its departure looks the same as an eviction.
     if (failure && !(was_running && failure->is(ErrorCode::kClosed))) co_return *failure;
     co_return Error{ErrorCode::kUnavailable, what + " within " + spell_duration(client_.timeouts.connect),

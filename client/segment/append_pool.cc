@@ -2,12 +2,13 @@
 #include "client/segment/append_pool.h"
 
 #include "client/segment/append_connection.h"
+#include "client/segment/retry.h"
 
 namespace millrace::client {
 
 Result<AppendConnection*> AppendPool::connection_for(const Endpoint& store, const WriterId& writer,
                                                      Deadline connect_by) {
-    if (gate_.closed()) return Error{ErrorCode::kClosed, "the client is closing"};
+    if (gate_.closed()) return closing_error();
     AppendConnection* chosen = nullptr;
     std::size_t writers_left = 0;
     for (const auto& connection : connections_) {
@@ -35,7 +36,7 @@ AppendConnection* AppendPool::open(const Endpoint& store, Deadline connect_by) {
 
 Task<void> AppendPool::close() {
     gate_.shut();
-    for (const auto& connection : connections_) connection->shut(Error{ErrorCode::kClosed, "the client is closing"});
+    for (const auto& connection : connections_) connection->shut(closing_error());
     co_await gate_.close();
 }
 

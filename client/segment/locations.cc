@@ -17,6 +17,7 @@ constexpr std::chrono::milliseconds kAskAgainAfter{1500};
 
 Task<Result<Endpoint>> Locations::find(StreamName stream, SegmentId segment, bool refresh, Retry& retry,
                                        std::function<bool()> stopping, bool may_guess) {
+    if (is_shut()) co_return closing_error();
     const std::string name = segment_name(stream, segment);
     if (const auto found = known_.find(name); found != known_.end() && !refresh) {
         if (!is_outdated(found->second)) co_return found->second.store;
@@ -28,7 +29,7 @@ Task<Result<Endpoint>> Locations::find(StreamName stream, SegmentId segment, boo
     const MonotonicTime begin = runtime_.clock.now();
     const auto question = question_about(stream, segment, may_guess && !refresh);
     while (!question->answer) {
-        if (stopping()) co_return Error{ErrorCode::kClosed, "the client is closing"};
+        if (stopping()) co_return closing_error();
         const MonotonicTime since = runtime_.clock.now();
         if (co_await question->changed.wait_until(runtime_.clock, since + controllers.slow_after())) continue;
         // Time in a queue that is advancing does not count against the retry limit.

@@ -34,6 +34,9 @@ public:
                                 std::function<bool()> stopping, bool may_guess = false);
     // Makes every waiting find() recheck its `stopping`.
     void interrupt();
+    // Makes each later find() fail with kClosed. Every request to a store begins with one, so none is sent any more.
+    void shut() { gate_.shut(); }
+    bool is_shut() const { return gate_.closed(); }
 
     // Whether a controller has named a store other than `silent`. If not, starts a background lookup, whose result the
     // next call can use. If so, the cache no longer answers for the silent store's other segments either.

@@ -4,15 +4,20 @@
 #include <algorithm>
 #include <utility>
 
+#include "client/segment/locations.h"
+
 namespace millrace::client {
 
-RequestConnection::RequestConnection(Runtime runtime, std::unique_ptr<SegmentLink> link,
-                                     std::function<bool()> in_cluster)
+RequestConnection::RequestConnection(Runtime runtime, std::unique_ptr<SegmentLink> link, const Locations* locations)
     : runtime_{runtime}, link_{std::move(link)} {
     gate_.spawn(runtime_.executor, [this]() -> Task<void> { co_await receive_loop(); });
-    link_->every_second([this] { check_silence(); });
-    link_->watch_silence([this, in_cluster] { return !requests_.waiting().empty() && in_cluster(); },
-                         [this] { leave_if_moved(); });
+    link_->every_second([this, locations] {
+        if (locations != nullptr && locations->is_shut()) return end(closing_error());
+        check_silence();
+    });
+    link_->watch_silence(
+        [this, locations] { return !requests_.waiting().empty() && (locations == nullptr || locations->in_cluster()); },
+        [this] { leave_if_moved(); });
 }
 
 void RequestConnection::check_silence() {

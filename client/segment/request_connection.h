@@ -14,11 +14,13 @@
 
 namespace millrace::client {
 
+class Locations;
+
 class RequestConnection {
 public:
-    // While `in_cluster` returns true, the connection notices silence sooner, at the cost of more keep-alives.
-    RequestConnection(
-        Runtime runtime, std::unique_ptr<SegmentLink> link, std::function<bool()> in_cluster = [] { return true; });
+    // In a cluster, the connection notices silence sooner, at the cost of more keep-alives. It ends within a second of
+    // Locations::shut(). Without `locations`, it assumes a cluster.
+    RequestConnection(Runtime runtime, std::unique_ptr<SegmentLink> link, const Locations* locations = nullptr);
 
     // Sends `request`, whose request id is `id`, and waits for the reply with that id. Errors: kUnavailable (broken;
     // fate unknown), kTimedOut, kClosed. REQUIRES: no other request with this id is under way; the object outlives the

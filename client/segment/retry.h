@@ -22,6 +22,8 @@ std::optional<Error> limit_refusal(std::string_view message);
 // Returns kCorrupt if a store's answer to a read says that long-term storage has damaged or lost the bytes.
 std::optional<Error> lost_bytes(std::string_view message);
 
+inline Error closing_error() { return {ErrorCode::kClosed, "the client is closing"}; }
+
 // Wider than is_transient(), because a client also outlasts a server's own faults and every error that it does not
 // know. kClosed is final here, because it means that the client itself is closing.
 bool is_worth_retry(const Error& error);

@@ -55,7 +55,7 @@ SegmentPool::Lane& SegmentPool::lane_to(const std::string& address) {
 Task<Result<std::shared_ptr<RequestConnection>>> SegmentPool::connect(Lane& lane, Endpoint endpoint,
                                                                       Deadline deadline) {
     while (lane.connecting) co_await lane.connected.wait();
-    if (gate_.closed()) co_return Error{ErrorCode::kClosed, "the client is closing"};
+    if (gate_.closed()) co_return closing_error();
     if (lane.connection && !lane.connection->over()) co_return lane.connection;
 
     if (lane.connection) {
@@ -68,13 +68,12 @@ Task<Result<std::shared_ptr<RequestConnection>>> SegmentPool::connect(Lane& lane
     lane.connecting = false;
     lane.connected.notify_all();
     if (!link) co_return std::move(link).error();
-    lane.connection =
-        std::make_shared<RequestConnection>(runtime_, std::move(*link), [this] { return locations_.in_cluster(); });
+    lane.connection = std::make_shared<RequestConnection>(runtime_, std::move(*link), &locations_);
     if (gate_.closed()) {
         // close() may already have visited this lane.
         auto late = std::exchange(lane.connection, nullptr);
         co_await late->close();
-        co_return Error{ErrorCode::kClosed, "the client is closing"};
+        co_return closing_error();
     }
     co_return lane.connection;
 }

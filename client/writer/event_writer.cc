@@ -190,7 +190,7 @@ void EventDrain::give_up() {
     if (failed == 0 || is_loss_known.exchange(true)) return;
     MR_LOG_ERROR("a writer has ended with unacknowledged events, which may be lost",
                  {"stream", core->stream().to_string()}, {"events", failed},
-                 {"cause", failure ? failure->detail() : "no acknowledgement came within connect_timeout"},
+                 {"cause", failure ? failure->detail() : "no acknowledgement came in time"},
                  {"advice", "call close(), which waits longer and returns the outcome"});
 }
 

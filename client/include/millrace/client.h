@@ -2,7 +2,8 @@
 //
 // The library's entry point. A Client connects to a controller and provides stream managers, writers and readers. It
 // runs one thread of its own. Every public class is thread-safe unless it says otherwise. A call that waits has a time
-// limit or takes one. In a process that was forked while a client existed, every call fails with kFailedPrecondition.
+// limit or takes one, and Client::abandon() ends it. In a process that was forked while a client existed, every call
+// that needs a server fails with kFailedPrecondition.
 #pragma once
 
 #include <chrono>
@@ -126,6 +127,11 @@ public:
     virtual SchemaRegistry& schemas() {
         check_failed("the subclass of Client implements schemas()", __FILE__, __LINE__);
     }
+
+    // Ends the waits of all threads in this client and its objects, and abandons its writers. Those calls and all later
+    // ones fail with kClosed; the fate says whether a change may have taken effect. A wait for a controller ends at
+    // once, and one for a segment store within two seconds, or five while it connects. A callback may call this.
+    virtual void abandon() {}
 
 private:
     static Error not_overridden(const std::string& function) {
