@@ -2,7 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # package.sh: makes Debian packages of this tree, for the release of Debian that it runs on, into build/release/packages: millrace
-# (the server and the command line), libmillrace-client, libmillrace-dev and millrace-zookeeper. Install one with
+# (the server and the command line), libmillrace-client, libmillrace-dev, libmillrace-testing and millrace-zookeeper.
+# Install one with
 #   apt-get install ./build/release/packages/millrace_*.deb
 # With --no-build, it packs the programs that build/release has.
 set -euo pipefail
@@ -17,7 +18,7 @@ if [[ ${1:-} != --no-build ]]; then
     # The option stays in force for later builds in build/release.
     cmake --preset release -S "$root" -DMILLRACE_OPTIMIZE_ALL=ON >"$log" 2>&1 ||
         die "package.sh: configuring failed (log: $log)."
-    "$root/scripts/build.sh" release millrace millrace_client_shared
+    "$root/scripts/build.sh" release millrace millrace_client_shared millrace_testing_shared
 fi
 rm -rf "$root/build/release/packages"
 (cd "$root/build/release" && cpack) >"$log" 2>&1 || {

@@ -15,6 +15,7 @@
 #include "common/model/topic.h"
 #include "server/frontend/json_text.h"
 #include "server/frontend/kafka_groups.h"
+#include "server/frontend/share_creation.h"
 
 namespace millrace::cli {
 namespace {
@@ -256,12 +257,7 @@ int create_share_group(const CommandLine& line, const KafkaGroupWords& words, co
     if (const auto found = call_kafka_groups(line, *request); found && is_taken(found->groups(0)))
         return refuse({ErrorCode::kAlreadyExists, "group '" + kafka_text(words.group) + "' exists already"});
     if (const Result<void> checked = check_sources(line, *request, share); !checked) return fail(line, checked.error());
-    // Kafka's defaults would skip old records, hand out aborted ones, mix up a key's, and repeat a failing one at once.
-    request->mutable_settings()->insert({{"millrace.share.order", "key"},
-                                         {"share.auto.offset.reset", "earliest"},
-                                         {"share.isolation.level", "read_committed"},
-                                         {"millrace.share.retry.ms", "1000"}});
-    request->set_action(KafkaRequest::CREATE_SHARE);
+    server::make_share_creation(*request);
     if (const auto reply = change_kafka_group(line, *request, share); !reply) return refuse(reply.error());
     return report_group_change(line, *request, "created", true);
 }

@@ -24,6 +24,15 @@ target_link_options(millrace_client_shared PRIVATE
   -Wl,--version-script=${exports} -Wl,--no-undefined -Wl,--as-needed)
 target_compile_features(millrace_client_shared INTERFACE cxx_std_20)
 
+# millrace_private_libraries(<shared library> <directory> 1|2): see private_names.py.
+function(millrace_private_libraries target directory variant)
+  set(script ${CMAKE_CURRENT_FUNCTION_LIST_DIR}/private_names.py)
+  set_target_properties(${target} PROPERTIES BUILD_WITH_INSTALL_RPATH ON INSTALL_RPATH $ORIGIN/${directory})
+  set_property(TARGET ${target} APPEND PROPERTY LINK_DEPENDS ${script})
+  add_custom_command(TARGET ${target} POST_BUILD VERBATIM
+    COMMAND python3 ${script} $<TARGET_FILE:${target}> ${directory} ${variant})
+endfunction()
+
 # A program may have other versions of our libraries (docs/internals/decisions/foundations.md#private-libraries).
 # A project that builds the client from source gives it its own.
 set(private "")
@@ -36,13 +45,10 @@ if(NOT MILLRACE_CLIENT_ONLY AND NOT MILLRACE_SANITIZER AND NOT CMAKE_CROSSCOMPIL
   file(GLOB upb ${folder}/libupb*.a)
   target_link_options(millrace_client_shared PRIVATE
     ${folder}/libgrpc++.a ${folder}/libgrpc.a ${folder}/libgpr.a ${folder}/libaddress_sorting.a ${upb})
-  set_target_properties(millrace_client_shared PROPERTIES BUILD_WITH_INSTALL_RPATH ON INSTALL_RPATH $ORIGIN/${private})
-  set_property(TARGET millrace_client_shared APPEND PROPERTY LINK_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/private_names.py)
-  add_custom_command(TARGET millrace_client_shared POST_BUILD VERBATIM
-    COMMAND python3 ${CMAKE_CURRENT_SOURCE_DIR}/private_names.py $<TARGET_FILE:millrace_client_shared> ${private})
+  millrace_private_libraries(millrace_client_shared ${private} 1)
 endif()
-set(bundled libabsl-dev libboost1.*[0-9]-dev libc-ares-dev libfmt-dev libgrpc-dev libprotobuf-dev libre2-dev libspdlog-dev
-  nlohmann-json3-dev)
+set(MILLRACE_BUNDLED libabsl-dev libboost1.*[0-9]-dev libc-ares-dev libfmt-dev libgrpc-dev libprotobuf-dev libre2-dev
+  libspdlog-dev nlohmann-json3-dev CACHE INTERNAL "the packages whose code the shared libraries contain")
 
 # Inside of this tree the public headers include common/..., a name too common for other people's include paths: they are
 # installed as one family below millrace/.
@@ -56,6 +62,7 @@ set(public_headers
   client/include/millrace/event_reader.h
   client/include/millrace/event_record.h
   client/include/millrace/event_writer.h
+  client/include/millrace/in_memory_server.h
   client/include/millrace/keyed_state.h
   client/include/millrace/profile.h
   client/include/millrace/queue.h
@@ -118,7 +125,7 @@ function(install_client library development directory)
   if(private)
     install(DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/${private} DESTINATION ${directory} COMPONENT ${library} ${ARGN})
     millrace_install_licences(share/doc/libmillrace-client${PROJECT_VERSION_MAJOR}.${PROJECT_VERSION_MINOR}/licences
-      "${bundled}" COMPONENT ${library} ${ARGN})
+      "${MILLRACE_BUNDLED}" COMPONENT ${library} ${ARGN})
   endif()
 endfunction()
 install_client(client client ${CMAKE_INSTALL_LIBDIR})

@@ -1,15 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# cmake/debian: `cpack` makes four Debian packages: the server with the command line, the client library, what compiling
-# against that needs, and ZooKeeper. scripts/package.sh installs the tools and builds no more than the packages take.
+# cmake/debian: `cpack` makes five Debian packages: the server with the command line, the client library, what compiling
+# against that needs, the in-memory server, and ZooKeeper. scripts/package.sh installs the tools and builds no more than the
+# packages take.
 
-set(CPACK_COMPONENTS_ALL millrace libmillrace libmillrace_dev)
+set(CPACK_COMPONENTS_ALL millrace libmillrace libmillrace_dev libmillrace_testing)
 set(CPACK_DEBIAN_MILLRACE_PACKAGE_NAME millrace)
 set(CPACK_DEBIAN_LIBMILLRACE_PACKAGE_NAME libmillrace-client${PROJECT_VERSION_MAJOR}.${PROJECT_VERSION_MINOR})
 set(CPACK_DEBIAN_LIBMILLRACE_DEV_PACKAGE_NAME libmillrace-dev)
+set(CPACK_DEBIAN_LIBMILLRACE_TESTING_PACKAGE_NAME libmillrace-testing)
 
-# These install rules use Debian's paths whatever the configured prefix is, and only cpack runs them. client/package has
-# the rules for the library.
+# These install rules use Debian's paths whatever the configured prefix is, and only cpack runs them. client/package and
+# server/in_memory/package have the rules for the libraries.
 function(install_for package)
   install(${ARGN} COMPONENT ${package} EXCLUDE_FROM_ALL)
 endfunction()
@@ -83,6 +85,13 @@ set(CPACK_COMPONENT_LIBMILLRACE_DEV_DEPENDS libmillrace)
 set(CPACK_COMPONENT_LIBMILLRACE_DEV_DESCRIPTION "client library of the Millrace stream store, for development
 C++20 headers, examples, and what CMake needs to find the library:
 find_package(Millrace) makes Millrace::client.")
+
+set(CPACK_DEBIAN_LIBMILLRACE_TESTING_PACKAGE_SECTION libdevel)
+set(CPACK_DEBIAN_LIBMILLRACE_TESTING_PACKAGE_CONTROL_EXTRA ${CMAKE_CURRENT_SOURCE_DIR}/triggers)
+set(CPACK_COMPONENT_LIBMILLRACE_TESTING_DEPENDS libmillrace_dev)
+set(CPACK_COMPONENT_LIBMILLRACE_TESTING_DESCRIPTION "in-memory server of the Millrace stream store, for unit tests
+It runs inside a test program, without ports or files:
+find_package(Millrace) makes Millrace::testing.")
 
 set(CPACK_DEBIAN_ZOOKEEPER_PACKAGE_SECTION database)
 set(CPACK_DEBIAN_ZOOKEEPER_PACKAGE_ARCHITECTURE all)

@@ -189,6 +189,8 @@ CALLS = [
         ),
     ),
 ]
+# The in-memory server runs on the simulator's disk and network.
+USERS_OF_TESTS = ("tests/", "server/in_memory/")
 # Separate projects, which use only an installed Millrace.
 OTHER_PROJECTS = ("client/examples/", "tests/released/")
 WORDS = re.compile(r"\b(TODO|FIXME|XXX|HACK)\b")
@@ -350,7 +352,7 @@ def problems(root):
                         name, target
                     ):
                         yield f"{where}: {target} stands later in CONTROLLER_ORDER"
-                    if re.match(r"tests/", target) and not name.startswith("tests/") and "workload" not in name:
+                    if re.match(r"tests/", target) and not name.startswith(USERS_OF_TESTS) and "workload" not in name:
                         yield f"{where}: only tests may include {target}"
                     for pattern, allowed in OUTSIDE:
                         if re.search(pattern, line) and not name.startswith(allowed):

@@ -99,7 +99,8 @@ class PackageTest(ExamplesTest):
         cls.directory = tempfile.mkdtemp(prefix="millrace-package-")
         cls.addClassCleanup(shutil.rmtree, cls.directory)
         cls.prefix = os.path.join(cls.directory, "prefix")
-        command("cmake", "--install", BUILD, "--prefix", cls.prefix, "--component", "client")
+        for component in ("client", "testing"):
+            command("cmake", "--install", BUILD, "--prefix", cls.prefix, "--component", component)
 
     def build_examples(self, compiler, project=""):
         build = os.path.join(self.directory, compiler + project)
@@ -155,7 +156,7 @@ class PackageTest(ExamplesTest):
             with self.subTest(compiler=compiler):
                 command(self.link(compiler, text))
 
-    def link(self, compiler, text):
+    def link(self, compiler, text, *libraries):
         """Builds a program against the installed library, and returns its path."""
         library = os.path.dirname(command("find", self.prefix, "-name", "libmillrace_client.so").strip())
         program = os.path.join(self.directory, "program")
@@ -173,6 +174,7 @@ class PackageTest(ExamplesTest):
             "-o",
             program,
             f"-L{library}",
+            *libraries,
             "-lmillrace_client",
             f"-Wl,-rpath,{library}",
             input=text,
@@ -186,6 +188,10 @@ class PackageTest(ExamplesTest):
         self.assertEqual(
             command(self.link(COMPILERS[0], text.replace("127.0.0.1:9090", server.controller))), "hello\nworld\n"
         )
+
+    def test_the_page_of_unit_tests_runs_without_a_server(self):
+        (text,) = code_of("cpp-testing.md", "c++")
+        self.assertEqual(command(self.link(COMPILERS[0], text, "-lmillrace_testing")), "before\nduring\n")
 
     def test_pkg_config_finds_the_library(self):
         (file,) = glob.glob(f"{self.prefix}/**/millrace.pc", recursive=True)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Goal: the client is a good guest in a service. It never has to block, says when keys move, gives up in time, and
-// leaves the process alone. Method: a real client against a server in this process.
+// leaves the process alone. Method: both servers of client_fixture.h.
 #include <fcntl.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -14,7 +14,6 @@
 #include <filesystem>
 #include <fstream>
 #include <future>
-#include <mutex>
 #include <set>
 #include <thread>
 
@@ -25,7 +24,7 @@
 #include <boost/asio/use_future.hpp>
 
 #include "millrace/asio.h"
-#include "tests/endtoend/local_cluster.h"
+#include "tests/conformance/client_fixture.h"
 
 namespace millrace::testing {
 namespace {
@@ -37,53 +36,18 @@ std::set<std::filesystem::path> entries_of(const std::string& directory) {
     return {std::filesystem::directory_iterator{directory}, {}};
 }
 
-class InAService : public ::testing::Test {
-protected:
-    void SetUp() override {
-        cluster_.start();
-        threads_before_ = entries_of("/proc/self/task");
-        client_ = Client::create({.controller = cluster_.controller(),
-                                  .connect_timeout = 1min,
-                                  .log =
-                                      [this](LogLevel, std::string_view line) {
-                                          const std::lock_guard lock{mutex_};
-                                          log_ += std::string{line} + "\n";
-                                      }})
-                      .value();
-        client_->streams().create_scope("s").value();
-        client_->streams().create_stream(stream_, {}).value();
-        client_->groups().create(group_, {.streams = {{stream_}}, .checkpoint_interval = 0s}).value();
-    }
-    void write(int events) {
-        const auto writer = client_->create_writer(stream_).value();
-        for (int i = 0; i < events; ++i) writer->write(std::to_string(i), std::to_string(i)).value();
-        writer->close().value();
-    }
-    std::string log() {
-        const std::lock_guard lock{mutex_};
-        return log_;
-    }
-    static void run(const std::function<boost::asio::awaitable<void>()>& program) {
-        boost::asio::io_context loop;
-        auto done = boost::asio::co_spawn(loop, program(), boost::asio::use_future);
-        loop.run();
-        done.get();
-    }
+void run_on_asio(const std::function<boost::asio::awaitable<void>()>& program) {
+    boost::asio::io_context loop;
+    auto done = boost::asio::co_spawn(loop, program(), boost::asio::use_future);
+    loop.run();
+    done.get();
+}
 
-    const StreamName stream_{"s", "a"};
-    const GroupName group_{"s", "g"};
-    LocalCluster cluster_;
-    std::set<std::filesystem::path> threads_before_;
-    std::mutex mutex_;
-    std::string log_;
-    std::unique_ptr<Client> client_;
-};
-
-TEST_F(InAService, AWriterGivesUpInTimeAndTheLogTellsOfTheOutage) {
+TEST_P(ClientConformance, AWriterGivesUpInTimeAndTheLogTellsOfTheOutage) {
     const auto writer = client_->create_writer(stream_, {.memory_bytes = 1024 * 1024, .wait_timeout = 50ms}).value();
     const auto other = client_->create_writer(stream_).value();
     ASSERT_TRUE(other->write_and_wait("key", "first").ok());
-    cluster_.stop();
+    stop_server();
 
     EXPECT_EQ(writer->write_and_wait("key", std::string(1024 * 1024, 'x')).error().fate(), Fate::kUnknown);
     const Error full = writer->write("key", "no room").error();
@@ -99,7 +63,7 @@ TEST_F(InAService, AWriterGivesUpInTimeAndTheLogTellsOfTheOutage) {
     auto room = has_room.get_future();
     EXPECT_EQ(room.wait_for(0s), std::future_status::timeout);
 
-    cluster_.start();
+    start_server();
     room.get();
     EXPECT_TRUE(writer->close_within(1min).ok());
     EXPECT_EQ(writer->stats().acknowledged_events, 1U);
@@ -107,7 +71,7 @@ TEST_F(InAService, AWriterGivesUpInTimeAndTheLogTellsOfTheOutage) {
     EXPECT_THAT(log(), HasSubstr("a server answers again"));
 }
 
-TEST_F(InAService, ReadersCanBeInterruptedAndKnowTheirLag) {
+TEST_P(ClientConformance, ReadersCanBeInterruptedAndKnowTheirLag) {
     const auto reader = client_->create_reader(stream_).value();
     const auto member = client_->groups().join(group_).value();
     {
@@ -127,7 +91,7 @@ TEST_F(InAService, ReadersCanBeInterruptedAndKnowTheirLag) {
     EXPECT_EQ(member->stats().segments, 1U);
 }
 
-TEST_F(InAService, AReaderHearsWhenItsKeysComeAndGo) {
+TEST_P(ClientConformance, AReaderHearsWhenItsKeysComeAndGo) {
     std::vector<std::string> heard;
     const auto note = [&](const std::string& what) {
         return [&heard, what](const SegmentKeys& keys) {
@@ -153,7 +117,7 @@ TEST_F(InAService, AReaderHearsWhenItsKeysComeAndGo) {
     EXPECT_THAT(heard, ElementsAre("-1", "-2"));
 }
 
-TEST_F(InAService, AReaderStoresOnlyWhatItFinishesByHand) {
+TEST_P(ClientConformance, AReaderStoresOnlyWhatItFinishesByHand) {
     write(5);
     auto reader = client_->groups().join(group_, {.finish_by_hand = true}).value();
     std::vector<GroupReader::Next> events;
@@ -170,7 +134,7 @@ TEST_F(InAService, AReaderStoresOnlyWhatItFinishesByHand) {
     EXPECT_EQ(reader->next(1min)->outcome, GroupReader::Outcome::kEndOfStream);
 }
 
-TEST_F(InAService, OneThreadOnAsioCopiesAStreamExactlyOnce) {
+TEST_P(ClientConformance, OneThreadOnAsioCopiesAStreamExactlyOnce) {
     using namespace boost::asio::experimental::awaitable_operators;
     constexpr int kEvents = 3000;
     const StreamName copy{"s", "copy"};
@@ -199,7 +163,7 @@ TEST_F(InAService, OneThreadOnAsioCopiesAStreamExactlyOnce) {
         }
         (co_await asio::close(*reader)).value();
     };
-    run([&]() -> boost::asio::awaitable<void> {
+    run_on_asio([&]() -> boost::asio::awaitable<void> {
         co_await (produce() && forward());
         for (int i = 0; i < kEvents; ++i)
             EXPECT_EQ(std::stoi(std::string{as_text((co_await asio::next(*checker))->event.payload)}), i);
@@ -208,7 +172,7 @@ TEST_F(InAService, OneThreadOnAsioCopiesAStreamExactlyOnce) {
     });
 }
 
-TEST_F(InAService, AWorkerKeepsItsCountsInATable) {
+TEST_P(ClientConformance, AWorkerKeepsItsCountsInATable) {
     const StateOptions options{.table = {"s", "counts"},
                                .key = [](const Event& event) { return std::string{as_text(event.payload)}; },
                                .handle =
@@ -231,7 +195,7 @@ TEST_F(InAService, AWorkerKeepsItsCountsInATable) {
     EXPECT_EQ(rows->size().value(), 1501U) << "only the binding stays beside the keys";
 }
 
-TEST_F(InAService, RegistersSchemasAndNamesThemInEvents) {
+TEST_P(ClientConformance, RegistersSchemasAndNamesThemInEvents) {
     SchemaRegistry& registry = client_->schemas();
     const std::string text = "syntax = \"proto3\"; message A { int32 n = 1; }";
     const RegisteredSchema added = registry.add("s", "a-value", SchemaFormat::kProtobuf, text).value();
@@ -254,21 +218,24 @@ TEST_F(InAService, RegistersSchemasAndNamesThemInEvents) {
     EXPECT_EQ(registry.newest("s", "b-value").error().code(), ErrorCode::kNotFound);
 }
 
-TEST_F(InAService, AForkedChildGetsErrorsAndDoesNotHarmItsParent) {
+TEST_P(ClientConformance, AForkedChildGetsErrorsAndDoesNotHarmItsParent) {
     auto writer = client_->create_writer(stream_).value();
     auto reader = client_->groups().join(group_).value();
     ASSERT_TRUE(writer->write_and_wait("key", "before").ok());
+    const auto bytes = client_->create_byte_reader(stream_).value();
+    ASSERT_TRUE(bytes->read(1, 1min).ok());
     const pid_t child = ::fork();
     if (child == 0) {
         const auto names_fork = [](const auto& result) {
             return !result && result.error().detail().find("fork()") != std::string::npos;
         };
-        const bool all_fail = names_fork(Client::create({})) && names_fork(client_->streams().create_scope("t")) &&
+        const bool all_fail = names_fork(connect()) && names_fork(client_->streams().create_scope("t")) &&
                               names_fork(writer->write("key", "child")) && names_fork(writer->close()) &&
-                              names_fork(reader->next(1h)) && names_fork(reader->commit());
+                              names_fork(reader->next(1h)) && names_fork(reader->commit()) && names_fork(bytes->read(1, 1h));
         writer.reset();
         reader.reset();
         client_.reset();
+        in_memory_.reset();
         ::_exit(all_fail ? 0 : 1);
     }
     int status = -1;
@@ -279,18 +246,37 @@ TEST_F(InAService, AForkedChildGetsErrorsAndDoesNotHarmItsParent) {
     EXPECT_EQ(as_text(reader->next(1min)->event.payload), "after");
 }
 
-TEST_F(InAService, ItsThreadBlocksSignalsAndItsSocketsCloseAtExec) {
-    const auto writer = client_->create_writer(stream_).value();
-    ASSERT_TRUE(writer->write_and_wait("key", "event").ok());
+// Exits with the number of threads that would take a SIGTERM.
+void count_threads_open_to_signals() {
+    const SilentServer silent;
+    const auto client = Client::create({.controller = silent.address(), .connect_timeout = 50ms}).value();
+    (void)client->streams().list_scopes();
+    const auto server = InMemoryServer::create().value();
     int threads = 0;
     for (const std::filesystem::path& task : entries_of("/proc/self/task")) {
         std::ifstream file{task / "status"};
-        const std::string status{std::istreambuf_iterator<char>{file}, {}};
-        if (threads_before_.contains(task) || !status.starts_with("Name:\tmillrace-client")) continue;
-        ++threads;
-        EXPECT_NE(std::stoull(status.substr(status.find("SigBlk:") + 7), nullptr, 16) & (1ULL << (SIGTERM - 1)), 0U);
+        for (std::string line; std::getline(file, line);) {
+            if (!line.starts_with("SigBlk:")) continue;
+            threads += (std::stoull(line.substr(7), nullptr, 16) & (1ULL << (SIGTERM - 1))) == 0 ? 1 : 0;
+        }
     }
-    EXPECT_EQ(threads, 1);
+    ::_exit(threads);
+}
+
+// This needs a new process, in which no real server has started gRPC's threads.
+TEST(ClientThreads, LeaveSignalsToTheProgramsOwnThread) {
+    GTEST_FLAG_SET(death_test_style, "threadsafe");
+    EXPECT_EXIT(count_threads_open_to_signals(), ::testing::ExitedWithCode(1), "");
+}
+
+class RealClient : public ClientFixture {
+protected:
+    RealClient() : ClientFixture{ServerKind::kReal} {}
+};
+
+TEST_F(RealClient, ItsSocketsCloseAtExec) {
+    const auto writer = client_->create_writer(stream_).value();
+    ASSERT_TRUE(writer->write_and_wait("key", "event").ok());
 
     // The server in this process has sockets too, so only those count that lead to one of its listeners.
     std::set<in_port_t> listening;

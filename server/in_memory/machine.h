@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// A standalone server on the simulator's disk and network, but on a real thread with the real clock. The disk and the
+// network last as long as the machine; the server's parts last from start() to stop().
+// Thread rule: its own thread, except for the constructor, the destructor, executor() and run().
+// Lifetime: stop() must have completed before destruction.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "client/bridge/library_thread.h"
+#include "common/runtime/permits.h"
+#include "server/frontend/local_calls.h"
+#include "tests/sim/rpc/sim_rpc.h"
+
+namespace millrace::in_memory {
+
+inline constexpr const char* kServerHost = "in-memory";
+inline constexpr std::uint16_t kControllerPort = 9090;
+
+class Machine {
+public:
+    // One process's ends of the network.
+    struct Host {
+        Host(sim::NetworkFabric& fabric, const Runtime& runtime, const std::string& name)
+            : network{fabric.attach(name, runtime.clock)},
+              messages{fabric.attach_messages(name)},
+              rpc{runtime, name, *messages, runtime.random} {}
+
+        std::unique_ptr<sim::NetworkSession> network;
+        std::unique_ptr<sim::MessageSession> messages;
+        sim::SimRpc rpc;
+        std::optional<Error> failure;  // of its calls and its new connections
+    };
+
+    explicit Machine(decltype(ClientOptions::log) log);
+    ~Machine();
+
+    const Executor& executor() const { return thread_.home().executor; }
+    // Runs one step at a time on the machine's thread, and waits for it.
+    Result<void> run(UniqueFunction<Task<Result<void>>()> step);
+
+    Task<Result<void>> start();
+    Task<void> stop();
+    Task<Result<void>> move_containers();
+    Task<Result<std::string>> call_controller(rpc::Request request) { return calls_.call(std::move(request)); }
+
+    // A client with the name kServerHost meets no fault. The reference is valid until remove_client().
+    Host& add_client(const std::string& name);
+    void remove_client(const std::string& name) { clients_.erase(name); }
+    void cut_connections();
+    void isolate(const std::string& client) { fabric_.partition(client, kServerHost); }
+    void fail_calls(const std::optional<Error>& error);
+    void heal();
+
+private:
+    struct Process;
+
+    Task<Result<void>> start_parts(Process& process);
+    Task<Result<void>> wait_for_containers(bool are_serving);
+
+    sim::Trace trace_;  // the thread's timers use it until they are destroyed
+    client::LibraryThread thread_;
+    const Runtime real_ = thread_.runtime();
+    sim::SimDisk disk_;
+    sim::NetworkFabric fabric_;
+    server::rest::LocalCalls calls_;
+    std::map<std::string, Host> clients_;
+    std::optional<Error> failure_;
+    Permits steps_{1};
+    Signal container_changed_;
+    std::unique_ptr<Process> process_;
+};
+
+}  // namespace millrace::in_memory
