@@ -120,6 +120,8 @@ cmake --build examples >>cmake.log
 seq 1 1000 | examples/producer 127.0.0.1:9090 test/embedded
 cmp <(examples/consumer 127.0.0.1:9090 test/embedded position | sort -n) <(seq 1 1000)
 [[ $(ldd examples/producer) == *"=> /"*/libmillrace_client.so.* ]]
+c++ -std=c++20 /usr/share/doc/libmillrace-dev/examples/telemetry/counting_test.cc -o counting_test -lmillrace_{testing,client}
+./counting_test
 
 step "upgrading"
 dpkg-deb -R packages/millrace_*.deb newer
