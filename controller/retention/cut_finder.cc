@@ -178,6 +178,7 @@ Task<void> CutFinder::advance(Spans& spans, Drop drop) {
         if (dropped() >= drop.low) co_return;
         early = middle;
     }
+    if (drop.takes_whole_seconds) co_return;
 
     const std::vector<std::int64_t> targets = stream::spread(spans, limits, drop.aim - dropped());
     std::vector<std::int64_t> next(spans.size());

@@ -27,6 +27,8 @@ struct Drop {
     std::int64_t high = 0;
     // The cut may pass `aim` by a part of an event, but it never passes this.
     std::int64_t limit = 0;
+    // The cut stays before the second that would pass `high`, however far below `low` that is.
+    bool takes_whole_seconds = false;
 };
 
 class CutFinder {

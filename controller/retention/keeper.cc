@@ -91,10 +91,6 @@ std::optional<RetentionPolicy> ages_of(const TopicLimits& limits) {
     return RetentionPolicy{.least = std::max<std::int64_t>(lower, 1), .most = higher > lower ? higher : 0};
 }
 
-bool has_carried_size(const records::TopicRecord& topic) {
-    return store::is_carried_over(topic, kWholeSizeSetting) || store::is_carried_over(topic, kMaxSizeSetting);
-}
-
 // Whether the error means that the stream was changed or deleted meanwhile.
 bool meant_another(const Error& error) {
     return error.is(ErrorCode::kVersionMismatch) || error.is(ErrorCode::kNotFound);
@@ -216,7 +212,7 @@ Task<Result<Keeper::Visit>> Keeper::keep_topic(StreamName name, store::StoredRet
                                                SharedSubscribers subscribers) {
     TopicVisit topic{store_, segments_, *facts_, runtime_.clock, age_clock_, name, stream};
     MR_CO_TRY_VOID(co_await topic.measure());
-    TopicLimits limits = limits_in(store::present_settings(topic.record()));
+    const TopicLimits limits = limits_in(store::present_settings(topic.record()));
     const std::optional<RetentionPolicy> ages = ages_of(limits);
     const std::vector<std::int64_t> ends = topic.ends();
     Cuts cuts{set.record.cuts().begin(), set.record.cuts().end()};
@@ -238,12 +234,7 @@ Task<Result<Keeper::Visit>> Keeper::keep_topic(StreamName name, store::StoredRet
     // A running scale may have segments that the record does not list yet.
     if (now.state() != StreamRecord::ACTIVE || now.intent_case() != StreamRecord::INTENT_NOT_SET)
         co_return Visit{.nonce = now.nonce()};
-    Visit visit{.due_ms = kNever, .nonce = now.nonce(), .awaits_upgrade = has_carried_size(topic.record().topic())};
-    if (visit.awaits_upgrade) {
-        if (store_.allows(feature::kTopicLimits)) co_return co_await raise_sizes(name, *stream, topic);
-        // These count otherwise than in version 0.6, and the old form has no room to note that they were raised.
-        limits.topic_bytes = limits.max_bytes = std::nullopt;
-    }
+    Visit visit{.due_ms = kNever, .nonce = now.nonce()};
     // A cut that comes of age during the plan must still be due.
     const std::int64_t now_ms = age_clock_.now_ms();
     MR_CO_TRY(TopicVisit::Outcome planned,
@@ -257,7 +248,7 @@ Task<Result<Keeper::Visit>> Keeper::keep_topic(StreamName name, store::StoredRet
             visit.due_ms = std::min(visit.due_ms, marks.back().time_ms + stream::spacing_of(*ages));
         if (planned.ages_unseen) visit.due_ms = std::min(visit.due_ms, now_ms + stream::spacing_of(*ages));
     }
-    if (now.has_truncate() || visit.obstacle || visit.awaits_upgrade || planned.may_change_unseen) visit.due_ms = kNow;
+    if (now.has_truncate() || visit.obstacle || planned.may_change_unseen) visit.due_ms = kNow;
     if (now.has_truncate())
         MR_CO_TRY_VOID(co_await store_truncation(name, *stream, std::move(now), subscribers->version));
     co_return visit;
@@ -293,29 +284,6 @@ Task<Result<bool>> Keeper::record_ends(const StreamName& name, store::SharedStre
     cut.set_is_first(is_first);
     metrics_.cuts.add();
     co_return true;
-}
-
-Task<Result<Keeper::Visit>> Keeper::raise_sizes(StreamName name, store::StoredStream stream, const TopicVisit& topic) {
-    StreamRecord now = topic.record();
-    TopicSettings settings = store::present_settings(now);
-    std::string raised;
-    for (const char* const limit : {kWholeSizeSetting, kMaxSizeSetting}) {
-        if (store::is_carried_over(now.topic(), limit) && number_of(settings, limit) < topic.bytes()) {
-            settings[limit] = std::to_string(topic.bytes());
-            raised += (raised.empty() ? "" : " ") + std::string{limit};
-        }
-        store::set_carried_over(*now.mutable_topic(), limit, false);
-    }
-    store::change_settings(now, settings);
-    MR_CO_TRY_VOID(store::finish_limits(now, true));
-    const Result<void> updated =
-        co_await store_.update(name, std::move(stream), std::move(now), store::StreamStore::Intent::kNeedless);
-    if (!updated && !meant_another(updated.error())) co_return updated.error();
-    if (updated && !raised.empty()) {
-        MR_LOG_INFO("a size that the topic has taken over is raised to what it stores", {"stream", name.to_string()},
-                    {"settings", raised}, {"bytes", topic.bytes()});
-    }
-    co_return Visit{};
 }
 
 Task<Result<void>> Keeper::begin_truncation(StreamName name, store::SharedStream seen, records::StreamCutRecord cut,

@@ -48,7 +48,6 @@ public:
         std::uint64_t nonce = 0;                            // the stream's
         std::optional<stream::ReaderGroupName> kept_for{};  // this group holds truncation back
         std::optional<Error> obstacle{};                    // the stream keeps more because of this error
-        bool awaits_upgrade = false;                        // a size does not apply below feature level 6
     };
 
     // Skips a stream that was deleted, has lost its policy, or changes during the call.
@@ -66,8 +65,6 @@ private:
     // Records the partitions' ends if a cut is due, and drops the cuts that are obsolete. Returns whether any changed.
     Task<Result<bool>> record_ends(const StreamName& name, store::SharedStream stream, const TopicVisit& topic,
                                    stream::RetentionPolicy ages, Cuts& cuts);
-    // Raises the sizes that are carried over to what the topic stores, so that they delete nothing that it has now.
-    Task<Result<Visit>> raise_sizes(StreamName name, store::StoredStream stream, const TopicVisit& topic);
     // Returns false if the set has changed meanwhile.
     Task<Result<bool>> store_cuts(StreamName name, store::StoredRetention set, Cuts cuts);
     Task<Result<Visit>> start_over(StreamName name, store::StoredRetention set);

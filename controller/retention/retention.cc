@@ -196,7 +196,6 @@ Task<void> Retention::keep_some(std::vector<StreamName> streams, std::shared_ptr
             found->second.due_ms = visit->due_ms;
             found->second.transactions = store::active_node_of(stream, visit->nonce);
             found->second.kept_for_readers = visit->kept_for.has_value();
-            found->second.awaits_upgrade = visit->awaits_upgrade;
         }
         if (visit && visit->kept_for) warn_kept(stream, *visit->kept_for);
         if (stopped_) co_return ok();
@@ -213,13 +212,6 @@ Task<void> Retention::keep_some(std::vector<StreamName> streams, std::shared_ptr
         }
         co_return ok();
     });
-}
-
-std::string Retention::trouble() const {
-    const auto waiting = std::ranges::find_if(watched_, [](const auto& one) { return one.second.awaits_upgrade; });
-    if (waiting == watched_.end()) return "";
-    return "a size for a whole topic, such as that of " + waiting->first.to_string() +
-           ", does not apply below feature level 6. Run 'millrace cluster finish-upgrade'";
 }
 
 void Retention::tell(const Tally& tally, const Result<void>& listed) {

@@ -40,8 +40,6 @@ public:
 
     void ask_through(TopicFacts& facts) { keeper_.ask_through(facts); }
     void report(const cluster::LoadReport& report);
-    // Names a topic whose size does not apply at the present feature level; empty if there is none.
-    std::string trouble() const;
 
     // Starts a round now and one every `period`. A slow round delays the next.
     void start(std::chrono::nanoseconds period);
@@ -74,7 +72,6 @@ private:
         std::uint64_t transactions = 0;      // see store::active_node_of()
         int rounds_awake = 0;                // the number of further rounds that visit it because it has grown
         bool kept_for_readers = false;
-        bool awaits_upgrade = false;
     };
 
     Task<Result<void>> set_clock();

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "controller/retention/tail.h"
 #include "controller/store/copied_ages.h"
 #include "controller/store/topic_limits.h"
 #include "controller/time/seek.h"
@@ -288,7 +289,44 @@ Task<Result<void>> TopicVisit::find_sizes(const TopicLimits& limits) {
             if (offset > 0) facts_[index].sizes.push_back({offset, bytes});
         }
     }
+    if (!shrinks_any(sizes)) co_return ok();
+    MR_CO_TRY(const auto least, co_await find_reach(kWholeSizeSetting, limits.topic_bytes));
+    MR_CO_TRY(const auto most, co_await find_reach(kMaxSizeSetting, limits.max_bytes));
+    for (std::size_t index = 0; index < sizes.size(); ++index) {
+        for (OffsetMark& mark : facts_[index].sizes) {
+            const bool is_forced = mark.amount == sizes[index].at_most;
+            if (!is_forced && mark.amount == limits.partition_bytes) continue;
+            mark.offset = std::min(mark.offset, (is_forced || !limits.topic_bytes ? most : least)[index]);
+        }
+    }
     co_return ok();
+}
+
+// A stream's size counts only values, and takes the oldest first, so the same number can keep far more there.
+Task<Result<std::vector<std::int64_t>>> TopicVisit::find_reach(const char* limit, std::optional<std::int64_t> bytes) {
+    const std::vector<std::int64_t> none(cuts_.count(), kKeepAll);
+    if (!bytes || !store::is_carried_over(record_.topic(), limit)) co_return std::vector(cuts_.count(), INT64_MAX);
+    MR_CO_TRY(const Tail tail, co_await find_tail(store_, segments_, clock_, name_, stream_, std::nullopt));
+    MR_CO_TRY(const stream::Cut end, co_await store::accepted_cut(store_, name_, stream_, tail.cut));
+    CutFinder finder{store_, segments_, clock_, name_, stream_};
+    MR_CO_TRY(const std::int64_t stored, co_await finder.bytes_between(cuts_.head(), end));
+    const std::int64_t aim = stored - *bytes;
+    if (aim <= 0) co_return none;
+    // A stream takes a part of a second from all its segments. Here some keep theirs, so the others would pay again in
+    // each round.
+    const Drop drop{.aim = aim, .low = aim, .high = aim, .limit = aim, .takes_whole_seconds = true};
+    MR_CO_TRY(const stream::Cut cut, co_await finder.after(cuts_.head(), end, drop));
+    if (finder.obstacle()) outcome_.obstacle = finder.obstacle();
+    std::vector<std::int64_t> offsets = none;
+    co_await for_each([&](std::size_t index) -> Task<Result<void>> {
+        MR_CO_TRY(offsets[index], co_await cuts_.offset_at(index, cut, facts_[index].stable));
+        co_return ok();
+    });
+    // A mirror's records have arrived in another order than at its source, so they go only all together.
+    for (std::size_t index = 0; index < offsets.size(); ++index) {
+        if (std::max(offsets[index], start(index)) < cuts_.record_of(index).copied_end()) co_return none;
+    }
+    co_return offsets;
 }
 
 }  // namespace millrace::controller::retention

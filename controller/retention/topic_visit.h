@@ -30,8 +30,6 @@ public:
     const records::StreamRecord& record() const { return record_; }
     std::int64_t start(std::size_t index) const;  // also in a prelude
     std::vector<std::int64_t> ends() const;
-    // An upper bound.
-    std::int64_t bytes() const;
 
     // Gives `record` the intent to truncate, if the limits delete anything. `cuts` are the recorded ones.
     Task<Result<Outcome>> plan(TopicLimits limits, const Cuts& cuts, std::vector<Choice::Release> readers,
@@ -46,6 +44,8 @@ private:
         std::optional<stream::Cut> position;  // of a reader group
     };
 
+    // An upper bound.
+    std::int64_t bytes() const;
     // Sends the questions that `fill` writes, in one call to each node. Returns the facts by partition.
     Task<Result<std::vector<Facts>>> describe(std::function<void(std::size_t, Question&)> fill);
     // A partition for which `work` fails keeps more, and does not hold up the others.
@@ -59,6 +59,8 @@ private:
     Task<Result<void>> find_bytes(std::int64_t PartitionFacts::* bytes,
                                   std::function<std::int64_t(std::size_t)> offset);
     Task<Result<void>> find_sizes(const TopicLimits& limits);
+    // The offsets up to which a stream's rule deletes for this size; INT64_MAX unless the limit is carried over.
+    Task<Result<std::vector<std::int64_t>>> find_reach(const char* limit, std::optional<std::int64_t> bytes);
 
     store::StreamStore& store_;
     segments::Segments& segments_;

@@ -152,9 +152,7 @@ public:
     }
 
     Endpoint local() const override { return server_->local(); }
-    std::string retention_trouble() const override {
-        return hold_.is_held() ? retention::Hold::kReason : retention_.trouble();
-    }
+    std::string retention_trouble() const override { return hold_.is_held() ? retention::Hold::kReason : ""; }
     void report_load(const cluster::LoadReport& report) override {
         scaler_.report(report);
         retention_.report(report);

@@ -127,7 +127,8 @@ Result<void> apply_changes(StreamRecord& record, const TopicRequest& request) {
     const bool has_share = is_from_mirror(record, request) && request.size_rule() != records::SIZE_OF_PARTITION;
     if (has_share) share_to_topic_size(settings, request.partitions());
     store::change_settings(record, settings);
-    if (has_share && limits_in(settings).topic_bytes) store::set_carried_over(topic, kWholeSizeSetting, true);
+    if (has_share && limits_in(settings).topic_bytes && !to_partition_settings(settings, 0).compacts)
+        store::set_carried_over(topic, kWholeSizeSetting, true);
     return ok();
 }
 

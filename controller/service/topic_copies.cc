@@ -42,7 +42,7 @@ Task<Result<std::vector<retention::SizesToKeep>>> find_whole_sizes(segments::Seg
                                                                    records::StreamRecord record, Deadline deadline) {
     store::convert_limits(record);
     const TopicLimits all = limits_in(store::present_settings(record));
-    // A size that is carried over rises before it applies.
+    // A size that is carried over takes no copied record before newer ones have filled it.
     const TopicLimits limits{
         .topic_bytes = store::is_carried_over(record.topic(), kWholeSizeSetting) ? std::nullopt : all.topic_bytes,
         .max_bytes = store::is_carried_over(record.topic(), kMaxSizeSetting) ? std::nullopt : all.max_bytes};

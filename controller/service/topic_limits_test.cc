@@ -6,6 +6,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "common/model/store_attributes.h"
 #include "controller/testing/audit.h"
 #include "controller/testing/partitions.h"
 #include "controller/testing/retention_rounds.h"
@@ -116,19 +117,35 @@ TEST_F(Limits, HaveTheOldFormBelowLevelSix) {
     EXPECT_EQ(limits_in(settings()), (TopicLimits{.topic_bytes = 801, .max_bytes = 5000}));
 }
 
-TEST_F(Limits, AnOldSizeWaitsForTheUpgradeAndThenKeepsWhatIsStored) {
+TEST_F(Limits, AnOldSizeKeepsItsValueAndDeletesOnlyWhatAStreamWould) {
     cluster_.level = 5;
     make(2);
     set_policy(kSize, 1000, 5000);
-    write_each({3000, 100});
-    EXPECT_EQ(kept_after_rounds(), (Sizes{3000, 100}));
-    EXPECT_THAT(cluster_.retention().trouble(), testing::HasSubstr("s/t"));
-    cluster_.level = 6;
-    EXPECT_EQ(kept_after_rounds(), (Sizes{3000, 100}));
-    EXPECT_EQ(cluster_.retention().trouble(), "");
-    EXPECT_EQ(settings(), (TopicSettings{{kWholeSizeSetting, "3100"}, {kMaxSizeSetting, "5000"}}));
-    write_each({500});
-    EXPECT_EQ(kept_after_rounds(), (Sizes{3000, 100}));
+    std::map<std::string, std::map<std::int64_t, std::int64_t>> lengths;  // by segment, at the end of each second
+    cluster_.segments.answer = [&](const std::string& segment, const wire::Message& request) -> wire::Message {
+        const std::int64_t time_ms =
+            time_of_attribute(std::get<wire::GetSegmentAttribute>(request).attribute_id).value();
+        const auto later = lengths[segment].lower_bound(time_ms / 1000);
+        return wire::SegmentAttribute{0, later == lengths[segment].begin() ? 0 : std::prev(later)->second};
+    };
+    const auto write_later = [&](const Sizes& bytes) {
+        cluster_.world().run_for(std::chrono::seconds{5});
+        write_each(bytes);
+        const std::int64_t now_s = cluster_.node().runtime().clock.wall_now().time_since_epoch().count() / 1000;
+        for (const auto& [name, one] : cluster_.segments.segments) lengths[name][now_s] = one.length;
+    };
+    write_later({0, 2000});
+    write_later({0, 1000});
+    EXPECT_EQ(kept_after_rounds(), (Sizes{0, 1000}));
+    for (const int level : {5, 6}) {
+        cluster_.level = level;
+        // The new rule alone would leave 500 in each.
+        write_later({900});
+        EXPECT_EQ(kept_after_rounds(), (Sizes{900, 1000})) << level;
+        write_later({0, 1000});
+        EXPECT_EQ(kept_after_rounds(), (Sizes{500, 1000})) << level;
+        EXPECT_EQ(limits_in(settings()), (TopicLimits{.topic_bytes = 1000, .max_bytes = 5000}));
+    }
 }
 
 TEST_F(Limits, AnOldSizeAppliesAtOnceOnlyIfItIsLowered) {

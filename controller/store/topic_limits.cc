@@ -27,9 +27,12 @@ struct ConvertedLimits {
 ConvertedLimits from_old_form(const StreamRecord& record, std::int64_t partitions) {
     const records::TopicRecord& topic = record.topic();
     ConvertedLimits now{settings_of(topic)};
-    const auto carry_over = [&now](const char* limit, std::int64_t value) {
+    // A compacted topic has always counted such a size as the present form does, unless it had the size as a stream.
+    const bool counts_alike =
+        to_partition_settings(now.settings, 0).compacts && (topic.is_policy_new() || topic.sizes_by_offset());
+    const auto carry_over = [&](const char* limit, std::int64_t value) {
         now.settings[limit] = std::to_string(value);
-        now.carried_over.push_back(limit);
+        if (!counts_alike) now.carried_over.push_back(limit);
     };
     const RetentionPolicy policy = retention_policy(record.config()).value_or(RetentionPolicy{});
     const bool by_size = policy.by == RetentionPolicy::By::kSize;
@@ -147,6 +150,10 @@ void change_settings(StreamRecord& record, const TopicSettings& settings) {
     for (const char* const limit : kLimitSettings) {
         // Without the mark, a higher limit could delete what the lower one keeps.
         if (number_of(settings, limit) < number_of(before, limit)) set_carried_over(topic, limit, false);
+    }
+    // A stream's rule for sizes cannot reach cleaned records.
+    if (to_partition_settings(settings, 0).compacts && !to_partition_settings(before, 0).compacts) {
+        for (const char* const limit : {kWholeSizeSetting, kMaxSizeSetting}) set_carried_over(topic, limit, false);
     }
     if (settings != before) topic.set_settings_version(topic.settings_version() + 1);
     put_topic_settings(topic, settings);

@@ -161,14 +161,9 @@ class UsersTest(ArchiveCase):
 
 class LimitsCase(ArchiveCase):
     def assert_shows(self, released, shown):
-        """A size for the whole topic has its own setting instead of a share, and may have risen."""
+        """A size for the whole topic has its own setting instead of a share."""
         policy, settings = released["retention"], dict(released["settings"])
-        self.assertEqual(shown["retention"]["type"], policy["type"])
-        for bound, amount in policy.items():
-            if bound.endswith("_bytes") and amount:
-                self.assertGreaterEqual(shown["retention"][bound], amount)
-            else:
-                self.assertEqual(shown["retention"][bound], amount)
+        self.assertEqual({bound: shown["retention"][bound] for bound in policy}, policy)
         if any(name.startswith("millrace.retention.") and name.endswith(".bytes") for name in shown["settings"]):
             del settings["retention.bytes"]
             self.assertNotIn("retention.bytes", shown["settings"])
@@ -211,6 +206,9 @@ class OldLevelsTest(LimitsCase):
         self.assert_keeps(expected("level-4"))
         self.cli("cluster", "finish-upgrade")
         self.assert_keeps(expected("level-4"))
+        # As in 0.6, such an old size reaches cleaned records only once it is set anew.
+        for topic in ("cleaned-size", "cleaned-whole-size"):
+            self.cli("stream", "update", f"shop/{topic}", "--set", "millrace.retention.topic.bytes=99999")
         self.assert_limits_apply(expected("level-4"))
 
     def status(self, transaction):
