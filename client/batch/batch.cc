@@ -9,6 +9,7 @@
 #include "client/streams/segment_questions.h"
 #include "client/streams/stream_admin.h"
 #include "common/runtime/at_once.h"
+#include "common/wire/deletion_note.h"
 
 namespace millrace {
 
@@ -57,7 +58,13 @@ Task<Result<std::vector<BatchRange>>> find_batch_ranges(ClientCore& client, Stre
         MR_CO_TRY(const std::int64_t first,
                   co_await questions.first_position(stream, segment, info ? info->start_offset : 0, begin));
         // Retention may move the head meanwhile; that is only an error for a caller who chose the start.
-        if (!from_head && (!info || first > begin)) {
+        bool is_missed = !from_head && (!info || first > begin);
+        if (is_missed && info && !options.from->partition_starts.empty()) {
+            SegmentQuestions own{client};
+            (void)co_await own.sparse(stream, segment, begin, first, 1, wire::ReadForm::kStrict);
+            is_missed = !wire::was_deleted_before(own.gap().deletion_note, options.from->partition_starts);
+        }
+        if (is_missed) {
             co_return Error{ErrorCode::kTruncated, "the position to begin at lies before the head: segment " +
                                                        segment_name(stream, segment) + " was truncated"};
         }

@@ -37,6 +37,7 @@ std::vector<Position> to_positions(const google::protobuf::RepeatedPtrField<reco
     std::vector<Position> positions;
     for (const records::BookmarkPosition& one : stored) {
         positions.push_back({{one.scope(), one.stream()}, {}, one.history()});
+        positions.back().partition_starts.assign(one.partition_starts().begin(), one.partition_starts().end());
         for (int i = 0; i < std::min(one.segments_size(), one.offsets_size()); ++i)
             positions.back().offsets.emplace(SegmentId{one.segments(i)}, one.offsets(i));
     }
@@ -121,6 +122,7 @@ Task<Result<void>> BookmarkCore::commit(TransactionCores transactions, std::vect
         one.set_scope(position.stream.scope);
         one.set_stream(position.stream.stream);
         if (!membership_) one.set_history(position.history);
+        one.mutable_partition_starts()->Add(position.partition_starts.begin(), position.partition_starts.end());
         for (const auto& [segment, offset] : position.offsets) {
             one.add_segments(segment.value);
             one.add_offsets(offset);

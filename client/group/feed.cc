@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "client/group/start_notes.h"
 #include "common/runtime/mutant.h"
 
 namespace millrace::client::group {
@@ -51,6 +52,7 @@ Task<Result<void>> Feed::fetch_all(Job& job) {
         in_flight_.erase(entry);
         if (!fetched) co_return fetched.error();
         for (Bytes& events : fetched->runs) inbox_.push(job.lane, std::move(events));
+        if (fetched->truncated) fetched->excuse(noted_starts(state_, job.lane->segment.stream));
         if (fetched->truncated || fetched->passes_gap) {
             inbox_.push(job.lane,
                         Inbox::Gap{fetched->truncated, std::min(job.fetcher.position(), job.fetcher.until())});

@@ -10,6 +10,7 @@
 #include "client/group/frontier.h"
 #include "client/group/group_history.h"
 #include "client/group/lost_streams.h"
+#include "client/group/start_notes.h"
 #include "client/streams/saved_position.h"
 #include "client/streams/stream_admin.h"
 
@@ -92,12 +93,18 @@ Task<Result<Config>> GroupAdmin::stored_config(GroupName group) {
 
 Task<Result<bool>> GroupAdmin::create(GroupName group, GroupConfig config) {
     MR_CO_TRY_VOID(check_group_name(group));
-    MR_CO_TRY(Config wanted, co_await to_stored_config(client_, std::move(config)));
+    MR_CO_TRY(Config wanted, co_await to_stored_config(client_, config));
+    const Updates notes = co_await note_starts(client_, std::move(config));
     wanted.generation = 0;
     client_.runtime.random.fill(wanted.id);
     MR_CO_TRY(const Config stored, co_await create_group(client_.controller, group, wanted));
+    const auto add_notes = [&](Replica& replica) -> Task<Result<void>> {
+        if (stored.id != wanted.id || notes.empty()) co_return ok();
+        co_return co_await replica.write(
+            [&](const State& state) { return state.config.generation == stored.generation ? notes : Updates{}; });
+    };
     // Java readers expect the initial state to exist.
-    MR_CO_TRY_VOID(co_await with_replica(group));
+    MR_CO_TRY_VOID(co_await with_replica(group, add_notes));
     co_return stored.id == wanted.id;
 }
 
@@ -169,6 +176,7 @@ Task<Result<GroupDescription>> GroupAdmin::description_of(State state, bool pred
         }
         if (frontier && !one.deleted) {
             MR_CO_TRY(one.position, co_await position_of(stream, *frontier, predates));
+            one.position.partition_starts = noted_starts(state, stream);
             MR_CO_TRY(one.unread_bytes, co_await bytes_after(client_, stream, *frontier, until));
         } else if (!frontier) {
             one.deleted = shows_deletion(frontier.error(), one.position.offsets);
@@ -228,6 +236,7 @@ Task<Result<Checkpoint>> GroupAdmin::to_checkpoint(std::string name, State state
         if (!frontier && !shows_deletion(frontier.error(), cut)) co_return frontier.error();
         if (!frontier) continue;
         MR_CO_TRY(Position position, co_await position_of(stream, std::move(*frontier), predates));
+        position.partition_starts = noted_starts(state, stream);
         checkpoint.positions.push_back(std::move(position));
     }
     if (checkpoint.positions.empty())
@@ -297,9 +306,13 @@ Task<Result<void>> GroupAdmin::reset(GroupName group, GroupConfig config) {
         ++next.generation;
         auto first = co_await first_state(client_, next);
         if (!first) co_return std::move(first).error().with_unknown_fate();
+        const Updates notes = co_await note_starts(client_, config);
         co_return co_await replica.write([&](const State& state) {
-            if (state.config.generation >= next.generation) return Updates{};
+            if (state.config.generation > next.generation) return Updates{};
+            // A reader has finished the reset.
+            if (state.config.generation == next.generation) return Updates{notes};
             Updates updates{*first};
+            updates.insert(updates.end(), notes.begin(), notes.end());
             keep_mark(state, updates);
             return updates;
         });
@@ -313,7 +326,7 @@ Task<Result<void>> GroupAdmin::reset_to_checkpoint(GroupName group, Checkpoint c
     MR_CO_TRY(Config config, co_await without_deleted_streams(client_, stored));
     const std::string foreign = "the checkpoint does not belong to group " + group.to_string() + ": it ";
     for (auto& [stream, cut] : config.from) cut.clear();
-    for (const auto& [stream, offsets, history] : checkpoint.positions) {
+    for (const auto& [stream, offsets, history, starts] : checkpoint.positions) {
         if (config.from.contains(stream)) {
             config.from[stream] = offsets;
             continue;

@@ -5,6 +5,7 @@
 #include <charconv>
 
 #include "client/reader/check_position.h"
+#include "client/reader/partition_starts.h"
 #include "common/base/crc32c.h"
 #include "common/base/text.h"
 #include "millrace/event_reader.h"
@@ -43,6 +44,7 @@ std::string Position::to_string() const {
     }
     if (history != 0) {
         text += '~' + hex_digits(history, kHistoryDigits);
+        if (!partition_starts.empty()) text += client::spell_starts(partition_starts) + '.';
         // The check leaves out the name, which differs for a copy in another scope.
         text += hex_digits(crc32c(as_bytes(text)) & 0xffff, kCheckDigits);
     }
@@ -81,8 +83,10 @@ Result<Position> Position::parse(std::string_view text) {
     }
     if (tilde == text.size()) return position;
     position.history = static_cast<std::uint32_t>(parse_hex_digits(text.substr(tilde + 1, kHistoryDigits)).value_or(0));
-    if (!position.to_string().ends_with(text.substr(tilde)) ||
-        text.size() - tilde != 1 + kHistoryDigits + kCheckDigits) {
+    if (const std::size_t dot = text.find('.', tilde); dot != std::string_view::npos)
+        position.partition_starts = client::parse_starts(text.substr(dot, text.rfind('.') - dot));
+    if (position.history == 0 || !position.to_string().ends_with(text.substr(tilde)) ||
+        text.size() - tilde < 1 + kHistoryDigits + kCheckDigits) {
         return Error{ErrorCode::kInvalidArgument,
                      "'" + std::string{text.substr(0, 200)} +
                          "' is not a position: it was changed or cut short. If you have edited it on purpose, remove "

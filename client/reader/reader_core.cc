@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "client/group/frontier.h"
-#include "client/reader/beyond_head.h"
 #include "client/reader/check_position.h"
 #include "client/streams/histories.h"
 #include "client/streams/saved_position.h"
@@ -26,7 +25,6 @@ Task<Result<std::shared_ptr<ReaderCore>>> ReaderCore::open(ClientCore& client, S
 
     StreamAdmin admin{client};
     Position start;
-    std::map<SegmentId, std::int64_t> later_starts;
     std::optional<Error> skipped;
     if (options.position) {
         const std::string what = "the position to begin at";
@@ -48,10 +46,6 @@ Task<Result<std::shared_ptr<ReaderCore>>> ReaderCore::open(ClientCore& client, S
         MR_CO_TRY(start, co_await admin.tail(stream));
     } else {
         MR_CO_TRY(start, co_await admin.head(stream));
-        later_starts = co_await find_starts_beyond(client, start);
-        for (auto& [segment, offset] : start.offsets) {
-            if (later_starts.contains(segment)) offset = later_starts.at(segment);
-        }
     }
     if (options.until) {
         const std::string what = "the position to end at";
@@ -66,10 +60,8 @@ Task<Result<std::shared_ptr<ReaderCore>>> ReaderCore::open(ClientCore& client, S
         }
         if (keys == ReadKeys::kAll) MR_CO_TRY_VOID(co_await group::check_complete(client, what, *options.until));
     }
-    const bool resumes = options.position && keys == ReadKeys::kAll;
     auto reader = std::make_shared<ReaderCore>(client, std::move(stream), std::move(options), std::move(start));
-    reader->resumes_ = resumes;
-    reader->later_starts_ = std::move(later_starts);
+    reader->keys_ = keys;
     if (skipped) reader->handover_.push(Failure{std::move(*skipped), false});
     const auto begun = co_await reader->begin();
     if (!begun) {
@@ -117,7 +109,7 @@ Task<void> ReaderCore::fetch(SegmentId segment, std::int64_t offset) {
     const bool bounded = options_.until && options_.until->offsets.contains(segment);
     SegmentFetcher fetcher{context_, stream_, segment, offset,
                            bounded ? options_.until->offsets.at(segment) : INT64_MAX};
-    if (resumes_) fetcher.report_all_deletions();
+    if (keys_ == ReadKeys::kNamed) fetcher.pass_later_commits();
     const auto read_ahead = std::make_shared<ReadAhead>();
     bool ended = false;
     while (!ended && !fetcher.at_until()) {
@@ -127,6 +119,7 @@ Task<void> ReaderCore::fetch(SegmentId segment, std::int64_t offset) {
         auto fetched = co_await fetcher.fetch(read_ahead_bytes());
         if (gate_.closed()) co_return;
         if (!fetched) co_return fail(std::move(fetched).error());
+        fetched->excuse(start_.partition_starts);
         fetched_.offsets[segment] = fetcher.received();
         for (Bytes& run : fetched->runs) handover_.push(EventRun{segment, std::move(run), read_ahead});
         if (fetched->truncated || fetched->passes_gap)
@@ -186,14 +179,11 @@ Task<void> ReaderCore::segment_ended(SegmentId segment, bool at_until) {
     const SegmentGraph::Change change = graph_->ended(segment, next);
     PositionChange position;
     position.forget = change.forget;
-    const auto start_of = [this](SegmentId begun) {
-        return later_starts_.contains(begun) ? later_starts_.at(begun) : 0;
-    };
-    for (const SegmentId begun : change.begin) position.set.emplace_back(begun, start_of(begun));
+    for (const SegmentId begun : change.begin) position.set.emplace_back(begun, 0);
     fetched_.offsets.insert(position.set.begin(), position.set.end());
     for (const SegmentId forgotten : change.forget) fetched_.offsets.erase(forgotten);
     if (!position.forget.empty() || !position.set.empty()) handover_.push(std::move(position));
-    for (const SegmentId begun : change.begin) begin_fetching(begun, start_of(begun));
+    for (const SegmentId begun : change.begin) begin_fetching(begun, 0);
     // Wake the fetchers: with fewer segments, each may read further ahead.
     room_.notify_all();
     if (graph_->finished()) handover_.push(EndOfStream{});

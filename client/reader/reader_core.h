@@ -62,9 +62,7 @@ private:
     const ReaderOptions options_;
     const Position start_;
     Position fetched_ = start_;  // behind all bytes that the stores have sent
-    // A reader from the head has not missed the records before these positions: they were gone when it opened.
-    std::map<SegmentId, std::int64_t> later_starts_;
-    bool resumes_ = false;  // it began at a given position, which may be older than any deletion
+    ReadKeys keys_ = ReadKeys::kAll;
     Handover handover_;
     FetchContext context_;
     std::optional<SegmentGraph> graph_;

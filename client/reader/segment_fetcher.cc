@@ -7,6 +7,7 @@
 #include "client/streams/saved_position.h"
 #include "client/streams/segment_questions.h"
 #include "common/runtime/rare.h"
+#include "common/wire/deletion_note.h"
 
 namespace millrace::client {
 
@@ -81,6 +82,12 @@ Task<void> FetchContext::stop() {
     stopping_ = true;
     stop_.notify_all();
     co_await pool_.close();
+}
+
+void SegmentFetcher::Fetched::excuse(const std::vector<std::int64_t>& partition_starts) {
+    if (!truncated || !wire::was_deleted_before(deletion_note, partition_starts)) return;
+    truncated.reset();
+    passes_gap = true;
 }
 
 SegmentFetcher::SegmentFetcher(FetchContext& context, StreamName stream, SegmentId segment, std::int64_t offset,
@@ -175,7 +182,6 @@ Task<Result<SegmentFetcher::Fetched>> SegmentFetcher::take_reply(wire::Message r
         if (read->data.empty() && !read->end_of_segment) MR_CO_TRY_VOID(co_await context_.pause(kEmptyReplyPause));
         if (wire::takes_gaps(form_) && wire::is_gap(read->data.view())) co_return take_sparse(read->data);
         if (!read->data.empty()) form_ = wire::ReadForm::kRecords;
-        if (read->at_tail) report_all_deletions();
         co_return take_data(std::move(read->data), read->end_of_segment);
     }
     if (std::holds_alternative<wire::SegmentIsSealed>(reply)) co_return take_data({}, true);
@@ -191,7 +197,8 @@ Task<Result<SegmentFetcher::Fetched>> SegmentFetcher::take_reply(wire::Message r
         cutter_.reset();
         if (asks_again) co_return Fetched{};
         co_return Fetched{.truncated = Error{ErrorCode::kTruncated,
-                                             where + ": truncated away up to offset " + std::to_string(offset_)}};
+                                             where + ": truncated away up to offset " + std::to_string(offset_)},
+                          .deletion_note = gap->server_stack_trace};
     }
     if (const auto* unsupported = std::get_if<wire::OperationUnsupported>(&reply)) {
         co_return Error{ErrorCode::kUnsupported,

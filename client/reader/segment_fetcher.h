@@ -69,6 +69,10 @@ public:
         std::optional<Error> truncated{};  // events were lost, and position() has skipped them
         bool ended = false;                // the segment is sealed and fully read, or entirely truncated
         bool passes_gap = false;           // position() lies behind the last event, and nothing is lost
+        std::string deletion_note{};       // the store's, with `truncated`
+
+        // Makes a gap of a truncation whose records were gone before the reader began.
+        void excuse(const std::vector<std::int64_t>& partition_starts);
     };
 
     SegmentFetcher(FetchContext& context, StreamName stream, SegmentId segment, std::int64_t offset,
@@ -78,9 +82,8 @@ public:
     // Every error is final. REQUIRES: !at_until().
     Task<Result<Fetched>> fetch(std::size_t bytes_max);
 
-    // Deleted records can lie behind the head, inside a commit. A reader that began there has not missed them, so the
-    // fetcher reports them only after this call, or once it has reached the tail.
-    void report_all_deletions() { sparse_form_ = wire::ReadForm::kStrict; }
+    // Makes gaps of the deleted records that lie behind kept ones. A batch range cannot say if it is older than that.
+    void pass_later_commits() { sparse_form_ = wire::ReadForm::kSparse; }
 
     // The end of the last whole event.
     std::int64_t position() const { return offset_ - static_cast<std::int64_t>(cutter_.pending_bytes()); }
@@ -110,7 +113,7 @@ private:
     std::optional<Error> damage_;  // a corruption error, reported after the events that precede it
     int damaged_reads_ = 0;
     wire::ReadForm form_ = wire::ReadForm::kRecords;
-    wire::ReadForm sparse_form_ = wire::ReadForm::kSparse;
+    wire::ReadForm sparse_form_ = wire::ReadForm::kStrict;
     std::int64_t refused_at_ = -1;  // the store has called this offset truncated, but may serve a sparse read
     bool store_was_away_ = false;   // the store was unreachable, so it may have been restored from a backup
     std::uint64_t broken_;          // the number of broken connections at the last read

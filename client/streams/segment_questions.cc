@@ -79,7 +79,7 @@ Task<Result<Bytes>> SegmentQuestions::read_once(StreamName stream, SegmentId seg
         MR_CO_TRY(reply, co_await ask(stream, segment, doing, make, wire::ReadForm::kRecords));
     }
     if (const auto* truncated = std::get_if<wire::SegmentIsTruncated>(&reply)) {
-        gap_ = {offset, truncated->start_offset};
+        gap_ = {offset, truncated->start_offset, truncated->server_stack_trace};
         co_return Error{ErrorCode::kTruncated, doing + ": truncated away"};
     }
     const auto* read = std::get_if<wire::SegmentRead>(&reply);
@@ -99,10 +99,9 @@ Task<Result<std::int64_t>> SegmentQuestions::first_position(StreamName stream, S
 
 Task<Result<SegmentQuestions::Sparse>> SegmentQuestions::sparse(StreamName stream, SegmentId segment,
                                                                 std::int64_t offset, std::int64_t end,
-                                                                std::size_t bytes_max) {
-    MR_CO_TRY(const Bytes reply,
-              co_await read_once(std::move(stream), segment, offset, offset + static_cast<std::int64_t>(bytes_max),
-                                 wire::ReadForm::kSparse));
+                                                                std::size_t bytes_max, wire::ReadForm form) {
+    MR_CO_TRY(const Bytes reply, co_await read_once(std::move(stream), segment, offset,
+                                                    offset + static_cast<std::int64_t>(bytes_max), form));
     if (!wire::is_gap(reply.view()))
         co_return Error{ErrorCode::kUnavailable, "a segment has changed between two reads; try again"};
     MR_CO_TRY(const wire::SparseRun run, wire::measure_sparse(reply.view(), end - offset));

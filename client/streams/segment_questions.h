@@ -39,18 +39,19 @@ public:
     Task<Result<std::int64_t>> first_position(StreamName stream, SegmentId segment, std::int64_t start,
                                               std::int64_t wanted);
     // Reads where records() has met kTruncated. `frames` are gaps and whole records before `end`.
-    // kTruncated: the records are really gone.
+    // kTruncated: the records are really gone; with kSparse, only if no kept ones precede them.
     struct Sparse {
         Bytes frames;
         std::int64_t next = 0;
     };
     Task<Result<Sparse>> sparse(StreamName stream, SegmentId segment, std::int64_t offset, std::int64_t end,
-                                std::size_t bytes_max);
+                                std::size_t bytes_max, wire::ReadForm form = wire::ReadForm::kSparse);
 
     // After kTruncated: the offset that the store has refused, and the one at which the segment goes on.
     struct Gap {
         std::int64_t from = 0;
         std::int64_t to = 0;
+        std::string deletion_note{};
     };
     const Gap& gap() const { return gap_; }
 

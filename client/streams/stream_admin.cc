@@ -9,6 +9,7 @@
 
 #include "client/group/frontier.h"
 #include "client/reader/check_position.h"
+#include "client/reader/partition_starts.h"
 #include "client/streams/histories.h"
 #include "client/streams/saved_position.h"
 #include "client/streams/segment_questions.h"
@@ -378,7 +379,8 @@ Task<Result<Position>> StreamAdmin::head(StreamName stream) {
     MR_CO_TRY_VOID(check_stream(stream));
     MR_CO_TRY(const records::Histories histories, co_await fetch_histories(client_.controller, stream));
     MR_CO_TRY(auto offsets, co_await client_.controller.head(stream));
-    co_return Position{std::move(stream), std::move(offsets), histories.current()};
+    auto starts = co_await find_partition_starts(client_, stream);
+    co_return Position{std::move(stream), std::move(offsets), histories.current(), std::move(starts)};
 }
 
 Task<Result<Position>> StreamAdmin::position_at(StreamName stream, std::chrono::system_clock::time_point time) {
@@ -386,7 +388,8 @@ Task<Result<Position>> StreamAdmin::position_at(StreamName stream, std::chrono::
     const auto unix_ms = std::chrono::floor<std::chrono::milliseconds>(time.time_since_epoch());
     MR_CO_TRY(const records::Histories histories, co_await fetch_histories(client_.controller, stream));
     MR_CO_TRY(auto offsets, co_await client_.controller.segments_at(stream, unix_ms.count()));
-    Position position{std::move(stream), std::move(offsets), histories.current()};
+    auto starts = co_await find_partition_starts(client_, stream);
+    Position position{std::move(stream), std::move(offsets), histories.current(), std::move(starts)};
     co_return co_await group::complete_stored(client_, std::move(position));
 }
 

@@ -29,7 +29,10 @@ using BookmarkPositions = google::protobuf::RepeatedPtrField<records::BookmarkPo
 
 // A controller below level 6 stores no histories, and the level may rise between two attempts of a commit.
 BookmarkPositions without_histories(BookmarkPositions positions) {
-    for (records::BookmarkPosition& position : positions) position.clear_history();
+    for (records::BookmarkPosition& position : positions) {
+        position.clear_history();
+        position.clear_partition_starts();
+    }
     return positions;
 }
 

@@ -140,7 +140,12 @@ bool SegmentReads::answer_read(const ContainerHandle& container, const Asked& as
                                  asked);
             break;
         case kTruncated:
-            outlet_.send(error_frame(container::Status::kTruncated, asked, outcome.start_offset));
+            if (outcome.error && outcome.error->is(ErrorCode::kTruncated)) {
+                replies_.send(wire::SegmentIsTruncated{asked.request, asked.segment, outcome.start_offset,
+                                                       outcome.error->detail(), asked.offset});
+            } else {
+                outlet_.send(error_frame(container::Status::kTruncated, asked, outcome.start_offset));
+            }
             break;
         case kSealedWhileWaiting:
             outlet_.send(error_frame(container::Status::kSealed, asked));

@@ -5,6 +5,7 @@
 #include <map>
 #include <utility>
 
+#include "common/wire/deletion_note.h"
 #include "segmentstore/topics/front_positions.h"
 #include "segmentstore/topics/record_replies.h"
 #include "segmentstore/topics/records.h"
@@ -15,14 +16,20 @@ namespace {
 
 constexpr std::size_t kCleanedAhead = 512 * 1024;
 
+// A cleaning can raise a segment's start without a deletion.
+RecordOffset deleted_before(const container::Container& container, const container::Segment& segment) {
+    return std::min(frames_of(segment).start.offset, partition_of(container, segment).start);
+}
+
 // One reply in the making. It takes its records from one list of positions, and loads them in the order of offsets.
 class CleanedRead {
 public:
     CleanedRead(container::Container& container, SegmentHandle segment, EventPosition position, std::size_t bytes_max,
-                kafka::Decompressor& decompressor)
+                kafka::Decompressor& decompressor, RecordOffset refused_before)
         : tail_{container, std::move(segment), kCleanedAhead},
           position_{position},
           bytes_max_{bytes_max},
+          refused_before_{refused_before},
           records_{decompressor} {}
 
     Task<Result<void>> run() {
@@ -37,6 +44,7 @@ public:
     }
 
     container::ReadOutcome finish() {
+        if (last_refused_) return refuse_deleted(tail_.container(), *tail_.segment(), resumes_at_, *last_refused_ + 1);
         if (end_ == position_) return container::Reader::lost(resumes_at_.number());
         ByteBuffer out;
         EventPosition at = position_;
@@ -75,8 +83,10 @@ private:
             co_return listed;
         }
         while (!read_positions(front, place, head, listed)) MR_CO_TRY_VOID(co_await front.load());
-        std::erase_if(
-            listed, [this](const PlacedRecord& one) { return one.position < position_ || one.offset < start_.offset; });
+        std::erase_if(listed, [this](const PlacedRecord& one) { return one.position < position_; });
+        end_at_deleted(listed);
+        std::erase_if(listed,
+                      [this](const PlacedRecord& one) { return one.position >= end_ || one.offset < start_.offset; });
         std::size_t bytes = 0;
         for (std::size_t count = 0; count < listed.size(); ++count) {
             bytes += static_cast<std::size_t>(listed[count].event_bytes) + wire::kRecordFixedBytes;
@@ -85,6 +95,17 @@ private:
             listed.resize(count);
         }
         co_return listed;
+    }
+
+    // The reply ends before the first deleted record. If it would begin there, it refuses all up to the next kept one.
+    void end_at_deleted(const std::vector<PlacedRecord>& listed) {
+        const auto is_deleted = [this](const PlacedRecord& one) { return one.offset < refused_before_; };
+        auto one = std::ranges::find_if(listed, is_deleted);
+        if (one != listed.end()) end_before(one->position);
+        for (; end_ == position_ && one != listed.end() && is_deleted(*one); ++one) {
+            last_refused_ = std::max(last_refused_.value_or(one->offset), one->offset);
+            resumes_at_ = one->end();
+        }
     }
 
     // A listed record may be missing, because the last cleaning had copied the list before it judged the record.
@@ -141,6 +162,8 @@ private:
     const TopicCut start_ = tail_.state().start;
     const EventPosition position_;
     const std::size_t bytes_max_;
+    const RecordOffset refused_before_;  // lower offsets are a truncation, and not a gap
+    std::optional<RecordOffset> last_refused_;
     RecordReader records_;
     EventPosition end_ = start_.event;
     EventPosition resumes_at_ = position_;  // behind the lost records at the position
@@ -151,19 +174,30 @@ private:
 
 }  // namespace
 
+container::ReadOutcome refuse_deleted(const container::Container& container, const container::Segment& segment,
+                                      EventPosition until, RecordOffset before) {
+    container::ReadOutcome outcome;
+    outcome.status = container::ReadStatus::kTruncated;
+    outcome.start_offset = until.number();
+    outcome.error =
+        Error{ErrorCode::kTruncated, wire::deletion_note(partition_of(container, segment).spec.index, before.number())};
+    return outcome;
+}
+
+container::ReadOutcome refuse_before_first(const container::Container& container, const container::Segment& segment) {
+    return refuse_deleted(container, segment, frames_of(segment).first_position(), deleted_before(container, segment));
+}
+
 Task<container::ReadOutcome> read_cleaned(container::Container& container, SegmentHandle segment,
                                           EventPosition position, std::size_t bytes_max,
-                                          kafka::Decompressor& decompressor) {
+                                          kafka::Decompressor& decompressor, bool is_strict) {
     using enum container::ReadStatus;
     const container::SegmentFrames& frames = frames_of(*segment);
     container::ReadOutcome outcome;
-    if (position < frames.front_times.cleaned_from) {
-        outcome.status = kTruncated;
-        outcome.start_offset = frames.front_times.cleaned_from.number();
-        co_return outcome;
-    }
+    if (position < frames.front_times.cleaned_from) co_return refuse_before_first(container, *segment);
     const std::uint64_t truncations = frames.truncations;
-    CleanedRead read{container, segment, position, bytes_max, decompressor};
+    CleanedRead read{container, segment,      position,
+                     bytes_max, decompressor, is_strict ? deleted_before(container, *segment) : RecordOffset{0}};
     const Result<void> done = co_await read.run();
     decompressor.trim();
     outcome.status = container.stopped() ? kStopped : kData;

@@ -364,6 +364,10 @@ private:
                 // A cut by position leaves such a record to stream readers if its commit lies behind the cut.
                 if (positions_ && head.is_transactional() && offset < start_.offset && offset >= expired_before_)
                     warn_of_later_commit();
+                // A deleted record may lie behind kept ones. It keeps its place in the lists, so that a reader that has
+                // missed it gets an error.
+                if (positions_ && !is_clean && head.is_transactional() && offset < expired_before_)
+                    placed_.push_back({EventPosition{position - place.event - bytes}, offset, bytes});
                 return true;
             }
             if (parts.empty() || parts.back().bytes + record.size > kRebuiltBytes) parts.emplace_back();

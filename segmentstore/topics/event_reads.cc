@@ -140,7 +140,7 @@ public:
     }
 
     ReadOutcome finish(const container::Segment& segment) {
-        if (size() == 0 && is_hidden_) return pass_hidden();
+        if (size() == 0 && is_hidden_) return pass_hidden(segment);
         if (size() == 0 && resumes_at_) return container::Reader::lost(resumes_at_->number());
         reads_.places_.remember({container_, frames_.segment()->key, position_.number()}, spot_);
         if (has_expired_)
@@ -188,11 +188,14 @@ private:
         const EventPosition end = spot_.place.event + (commit_ ? spot_.commit.skipped : 0) + bytes;
         is_hidden_ = position_ < end;
         if (is_hidden_) resumes_at_ = end;
+        hidden_end_ = std::min(*batch.offset + batch.offsets, hidden_before_);
         return true;
     }
 
-    ReadOutcome pass_hidden() {
+    ReadOutcome pass_hidden(const container::Segment& segment) {
         reads_.places_.remember({container_, frames_.segment()->key, resumes_at_->number()}, spot_);
+        if (!passes_hidden_ && form_ != ReadForm::kEvents)
+            return refuse_deleted(frames_.container(), segment, *resumes_at_, hidden_end_);
         ReadOutcome outcome = outcome_with(passes_hidden_ ? ReadStatus::kData : ReadStatus::kFailed);
         if (passes_hidden_) {
             // This reader may have begun after the deletion, and then it has missed nothing.
@@ -324,6 +327,7 @@ private:
     const RecordOffset expired_before_;
     bool has_expired_ = false;
     bool is_hidden_ = false;
+    RecordOffset hidden_end_{};
     std::optional<EventPosition> resumes_at_;  // set if the reply ends at an accepted loss, or at hidden records
     ReplyPieces out_;
     std::size_t heads_extra_ = 0;  // the bytes of records' heads beyond eight each
@@ -349,6 +353,10 @@ std::optional<ReadOutcome> EventReads::without_frames(container::Container& cont
     if (outcome.status == ReadStatus::kNoSuchSegment) return outcome;
     if (position < EventPosition{0}) return outcome_with(ReadStatus::kIllegalOffset);
     if (position < frames.start.event) {
+        // Otherwise cleaned records lie before the start.
+        if (frames.role == container::TopicRole::kPartition && frames.first_position() == frames.start.event &&
+            !container.stopped())
+            return refuse_before_first(container, *segment);
         outcome = outcome_with(ReadStatus::kTruncated);
         outcome.start_offset = frames.start.event.number();
         return outcome;
@@ -391,7 +399,7 @@ Task<ReadOutcome> EventReads::read_back(ContainerHandle container, SegmentHandle
     for (int attempt = 0; attempt < kEventReadAttempts; ++attempt) {
         if (reads_cleaned(*container, *segment, position, form))
             co_return co_await read_cleaned(*container, segment, position, std::max(length, kRecordReplyBytesMin),
-                                            decompressor_);
+                                            decompressor_, form == ReadForm::kStrict);
         const container::HiddenRecords hidden = frames_of(*segment).front_times.hidden;
         if (auto outcome = without_frames(*container, segment, position)) co_return std::move(*outcome);
         StoredFrames frames{*container, holder_of(*container, segment, position), std::max(length, kEventsAheadMin)};

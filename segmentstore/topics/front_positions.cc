@@ -83,7 +83,11 @@ Task<Result<EventPosition>> first_cleaned_after(container::Container& container,
 }
 
 FrontPositions::FrontPositions(FrontWriter& writer, const container::SegmentFrames& segment)
-    : writer_{writer}, start_{segment.start}, from_{start_.event}, floor_{start_.event} {
+    : writer_{writer},
+      start_{segment.start},
+      expired_before_{segment.front_times.hidden.expired_before},
+      from_{start_.event},
+      floor_{start_.event} {
     writer_.list_positions();
     if (segment.front_times.cleaned_until == EventPosition{0}) return;
     from_ = segment.front_times.cleaned_from;
@@ -141,9 +145,10 @@ bool FrontPositions::pass_cleaned(StoredFrames& front, const TopicPlace& place, 
             // The cleaning has yet to judge the records that lie behind the list, as those of the segment itself do.
             const bool is_ahead = one.offset >= std::max(place.offset, start_.offset) &&
                                   (one.offset < front.state().end.offset || one.offset >= start_.frame.offset);
-            if (is_ahead) named_.insert(one.offset);
+            const bool is_deleted = one.offset < expired_before_ && one.position >= from_;
+            if (is_ahead || is_deleted) named_.insert(one.offset);
             holds_lists_ = holds_lists_ || is_ahead;
-            if (unlisted_.erase(one.offset) > 0 || is_ahead) add(one);
+            if (unlisted_.erase(one.offset) > 0 || is_ahead || is_deleted) add(one);
         }
     } else if (head.event_bytes > 0) {
         // Positions only rise, so a later list would take the room of the records that end_cleaned() lists again.

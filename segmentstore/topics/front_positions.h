@@ -62,6 +62,7 @@ private:
 
     FrontWriter& writer_;
     const TopicCut start_;
+    const RecordOffset expired_before_;  // the lists keep the places of lower offsets
     EventPosition from_;
     EventPosition floor_;                            // the segment's events before it are listed already, or truncated
     std::optional<EventPosition> made_up_;           // the next position for a record that has lost its own

@@ -202,9 +202,6 @@ Task<Result<void>> cut_segments(container::Container& container, std::string_vie
             const container::TruncateOutcome outcome =
                 container.topics().truncate_topic(*segment, cut, hidden, cleaned_from);
             MR_CO_TRY_VOID(co_await settle_cut(container, outcome.status, outcome.depends_on));
-            if (offset > start && frames_of(*segment).has_cleaned_range() && (hides || !for_all))
-                MR_LOG_INFO("stream readers may pass deleted cleaned records without a notice",
-                            {"segment", segment->name}, {"before", offset.number()});
         }
         from = window.until;
     }

@@ -15,6 +15,7 @@
 #include "common/model/stored_attributes.h"
 #include "common/model/topic.h"
 #include "common/runtime/at_once.h"
+#include "common/wire/deletion_note.h"
 #include "common/wire/records.h"
 #include "server/events/tickets.h"
 
@@ -174,7 +175,8 @@ Task<Result<void>> Cursor::look(SegmentId segment) {
         MR_CO_TRY(const std::int64_t wanted, co_await first_wanted(segment));
         position_.offsets.at(segment) = std::clamp(wanted, position_.offsets.at(segment), info->write_offset);
     }
-    if (info) {
+    // Only a read learns whether a topic's records were deleted before the reader began.
+    if (info && position_.partition_starts.empty()) {
         MR_CO_TRY(const std::int64_t first,
                   co_await questions.first_position(position_.stream, segment, info->start_offset,
                                                     position_.offsets.at(segment)));
@@ -226,7 +228,8 @@ Task<Result<std::vector<StoredEvent>>> Cursor::read(SegmentId segment, std::size
     if (!bytes && questions.gap().from > begin)
         bytes = co_await questions.records(position_.stream, segment, begin, questions.gap().from, size);
     if (!bytes && bytes.error().is(ErrorCode::kTruncated) && questions.gap().from == begin) {
-        const auto sparse = co_await questions.sparse(position_.stream, segment, begin, *reading.end, size);
+        const auto sparse =
+            co_await questions.sparse(position_.stream, segment, begin, *reading.end, size, wire::ReadForm::kStrict);
         if (sparse) {
             bytes_read_ += sparse->frames.size();
             if (sparse->frames.empty()) position_.offsets.at(segment) = sparse->next;
@@ -238,7 +241,7 @@ Task<Result<std::vector<StoredEvent>>> Cursor::read(SegmentId segment, std::size
         if (!was_removed(bytes.error())) co_return bytes.error();
         if (questions.gap().from == begin && questions.gap().to > begin) {
             position_.offsets.at(segment) = questions.gap().to;
-            truncated_ = true;
+            if (!wire::was_deleted_before(questions.gap().deletion_note, position_.partition_starts)) truncated_ = true;
         }
         reading.end.reset();
         co_return events;

@@ -17,6 +17,7 @@ namespace {
 // The first byte gives the kind of a ticket and its version.
 constexpr std::uint8_t kPositionV1 = 0x01;
 constexpr std::uint8_t kPositionV2 = 0x02;  // begins with the history
+constexpr std::uint8_t kPositionV3 = 0x03;  // the partitions' starts follow the history
 constexpr std::uint8_t kWriterV1 = 0x81;
 constexpr std::size_t kTicketCheckBytes = 4;
 
@@ -40,8 +41,14 @@ std::optional<std::string> opened_ticket(std::string_view text, std::uint8_t ver
 
 Result<std::string> position_text(const Position& position) {
     ByteBuffer bytes;
-    bytes.push_back(std::byte{position.history == 0 ? kPositionV1 : kPositionV2});
+    const bool has_starts = position.history != 0 && !position.partition_starts.empty();
+    bytes.push_back(std::byte{has_starts ? kPositionV3 : position.history == 0 ? kPositionV1 : kPositionV2});
     if (position.history != 0) BigEndianWriter{bytes}.u32(position.history);
+    if (has_starts) {
+        append_varint(bytes, position.partition_starts.size());
+        for (const std::int64_t start : position.partition_starts)
+            append_varint(bytes, static_cast<std::uint64_t>(start));
+    }
     std::int64_t previous = 0;
     for (const auto& [segment, offset] : position.offsets) {
         append_varint(bytes, static_cast<std::uint64_t>(segment.value - previous));
@@ -50,6 +57,7 @@ Result<std::string> position_text(const Position& position) {
     }
     std::string text = sealed_ticket(std::move(bytes), position.stream.to_string());
     if (text.size() <= kPositionBytesMax) return text;
+    if (has_starts) return position_text({position.stream, position.offsets, position.history});
     return Error{ErrorCode::kTooLarge, "a position in " + counted(position.offsets.size(), "segment") + " exceeds " +
                                            with_commas(kPositionBytesMax) + " bytes; read this stream with a client"};
 }
@@ -60,7 +68,9 @@ Result<Position> parse_position(std::string_view text, const StreamName& stream)
                                                       ": it is damaged, or belongs to another stream"};
     };
     Position position{stream, {}};
-    std::optional<std::string> body = opened_ticket(text, kPositionV2, stream.to_string());
+    std::optional<std::string> body = opened_ticket(text, kPositionV3, stream.to_string());
+    const bool has_starts = body.has_value();
+    if (!body) body = opened_ticket(text, kPositionV2, stream.to_string());
     if (body) {
         position.history = BigEndianReader{as_bytes(*body)}.u32();
         if (position.history == 0) return wrong();
@@ -68,9 +78,17 @@ Result<Position> parse_position(std::string_view text, const StreamName& stream)
     } else {
         body = opened_ticket(text, kPositionV1, stream.to_string());
     }
-    if (!body || body->empty() || text.size() > kPositionBytesMax) return wrong();
-    std::int64_t segment = 0;
-    for (std::string_view rest = *body; !rest.empty();) {
+    if (!body || text.size() > kPositionBytesMax) return wrong();
+    std::string_view rest = *body;
+    if (has_starts) {
+        const std::int64_t count = take_shortest_varint(rest);
+        if (count <= 0 || count > std::ssize(rest)) return wrong();
+        position.partition_starts.resize(static_cast<std::size_t>(count));
+        for (std::int64_t& start : position.partition_starts) start = take_shortest_varint(rest);
+        if (std::ranges::min(position.partition_starts) < 0) return wrong();
+    }
+    if (rest.empty()) return wrong();
+    for (std::int64_t segment = 0; !rest.empty();) {
         const std::int64_t step = take_shortest_varint(rest);
         const std::int64_t offset = take_shortest_varint(rest);
         if (step < 0 || offset < 0 || step > INT64_MAX - segment) return wrong();

@@ -83,6 +83,12 @@ protected:
             {{ResourceType::kTopic, "t", {{name, ConfigOperation::kSet, value}}}}};
         ASSERT_EQ(call<IncrementalAlterConfigsResponse>(*client_, request).responses.at(0).error_code, Code::kNone);
     }
+    void clean() {
+        const cluster::ChoreStep step = store().begin_chore(cluster::Chore::kErase);
+        cluster::ChoreReport report;
+        const auto is_done = [&] { return on(node_.runtime().executor, [&] { return step(report); }); };
+        for (int turn = 0; turn < 20 && !world_.run(is_done); ++turn) world_.run_for(100ms);
+    }
     void pass_rounds() {
         world_.run_for(130s);
         look_up(*client_, "t");
@@ -132,6 +138,48 @@ TEST_F(Deletions, OnlyAReaderThatPassesThemInsideACommitGetsAnError) {
     const StreamClient::Read fresh = streams().read();
     EXPECT_EQ(fresh.payloads, kept);
     EXPECT_THAT(fresh.errors, IsEmpty());
+}
+
+TEST_F(Deletions, ACleaningKeepsThePlaceOfDeletedRecordsBehindKeptOnes) {
+    create(*client_, "t");
+    const Position earlier = streams().read().position;
+    begin_transaction(numbers(0, 10));
+    write(10, 11);
+    commit();
+    const DeleteRecordsRequest request{{{"t", {{0, 5}}}}, 30'000};
+    ASSERT_EQ(call<DeleteRecordsResponse>(*client_, request).topics.at(0).partitions.at(0).low_watermark, 5);
+    const Position head = streams().read({}, 0).position;
+    set("cleanup.policy", "compact");
+    for (int cleaning = 0; cleaning < 2; ++cleaning) {
+        write(11 + cleaning, 12 + cleaning);
+        clean();
+        const StreamClient::Read fresh = streams().read(head);
+        EXPECT_THAT(fresh.errors, IsEmpty());
+        const StreamClient::Read resumed = streams().read(earlier);
+        EXPECT_EQ(resumed.payloads, fresh.payloads);
+        EXPECT_EQ(resumed.errors.size(), 1u);
+    }
+}
+
+TEST_F(Deletions, AfterAGrowthOnlyAReaderFromBeforeThemGetsAnError) {
+    create(*client_, "t");
+    write(0, 2);
+    const CreatePartitionsRequest growth{{{"t", 2}}, 60'000};
+    ASSERT_EQ(call<CreatePartitionsResponse>(*client_, growth).results.at(0).error_code, Code::kNone);
+    ASSERT_EQ(produce(*client_, "t", batch_of(numbers(2, 5)), 1).error_code, Code::kNone);
+    const auto head_after_deletion = [this](std::int64_t offset) {
+        const DeleteRecordsRequest request{{{"t", {{1, offset}}}}, 30'000};
+        EXPECT_EQ(call<DeleteRecordsResponse>(*client_, request).topics.at(0).partitions.at(0).low_watermark, offset);
+        return streams().read({}, 1).position;
+    };
+    const Position first = head_after_deletion(1);
+    EXPECT_THAT(streams().read(first).errors, IsEmpty());
+    const Position second = head_after_deletion(2);
+    ASSERT_EQ(first, second);
+    EXPECT_EQ(streams().read(first).errors.size(), 1u);
+    const StreamClient::Read rest = streams().read(Position::parse(second.to_string()).value());
+    EXPECT_THAT(rest.errors, IsEmpty());
+    EXPECT_EQ(rest.payloads, (Values{"1", "4"}));
 }
 
 TEST_F(Deletions, TheTailSparesAnOpenTransactionAndSaysSo) {

@@ -3,6 +3,7 @@
 // Goal: in any mix of features, a topic loses only the records that its user has given up, and loses those for all
 // readers. Method: a seed gives each kind of step a weight, often 0, and applies the steps to a whole server through
 // its ports. A plain list says which records must stay, and which must go. A queue in key order is one reader.
+// A stream reader that lags must get a truncation error if, and only if, a deletion has taken a record from it.
 #include <map>
 #include <set>
 
@@ -59,6 +60,7 @@ protected:
             mix[below(mix.size())]();
             pass(5ms);
             if (random_.one_in(10)) consume();
+            if (has_all_cuts && followers_random_.one_in(5)) follow();
             // No lock may expire.
             for (std::size_t i = 0; i < workers_.size() && step % 25 == 24; ++i) work(workers_[i], true);
         }
@@ -105,6 +107,15 @@ private:
         const Sharer* holder = nullptr;
         std::int16_t deliveries = 0;
         bool is_accepted = false;
+        bool may_be_cleaned = false;
+    };
+    struct Follower {
+        Position position;
+        std::vector<std::int64_t> starts_min;  // the partitions' starts just before it began, and just after
+        std::vector<std::int64_t> starts_max;
+        std::set<std::size_t> seen{};
+        bool was_told = false;
+        std::string error{};
     };
     struct Sender {
         Transactor transactor;
@@ -358,8 +369,8 @@ private:
                                 exceeds(later * partitions_, whole_size_) ||
                                 (subscribes_ && exceeds(std::ssize(list_) * kStoredBytesMax, max_size_));
             const bool is_forced = is_older(max_age_ms_) || exceeds(later * partitions_, max_size_);
-            one->may_go |=
-                (deletes_ && ((is_due && is_finished) || is_forced)) || (compacts_ && later_keys.contains(one->key));
+            one->may_be_cleaned |= compacts_ && later_keys.contains(one->key);
+            one->may_go |= (deletes_ && ((is_due && is_finished) || is_forced)) || one->may_be_cleaned;
             later_bytes[one->partition] += kStoredBytesMax;
             if (one->fate == Fate::kCommitted) later_keys.insert(one->key);
         }
@@ -376,15 +387,18 @@ private:
             ASSERT_GE(seen.count(place), must_come ? 1u : 0u) << reader << ": " << one.key << " at " << one.offset;
         }
     }
+    std::int64_t start_of(std::int32_t partition) {
+        const ListOffsetsRequest request{
+            .topics = {{"t", {{.partition_index = partition, .timestamp = kEarliestOffset}}}}};
+        return call<ListOffsetsResponse>(*client_, request).topics.at(0).partitions.at(0).offset;
+    }
     std::multiset<std::size_t> consume() {
         std::multiset<std::size_t> seen;
         for (std::int32_t partition = 0; partition < partitions_; ++partition) {
             for (std::int64_t offset = 0, before = -1; std::exchange(before, offset) < offset;) {
                 const auto fetched = fetch(*client_, committed_fetch_request("t", partition, offset));
                 if (fetched.error_code == Code::kOffsetOutOfRange) {
-                    const ListOffsetsRequest request{
-                        .topics = {{"t", {{.partition_index = partition, .timestamp = kEarliestOffset}}}}};
-                    offset = call<ListOffsetsResponse>(*client_, request).topics.at(0).partitions.at(0).offset;
+                    offset = start_of(partition);
                     continue;
                 }
                 EXPECT_EQ(fetched.error_code, Code::kNone);
@@ -411,6 +425,48 @@ private:
         }
         check("a stream reader", seen);
         return seen;
+    }
+
+    std::vector<std::int64_t> starts() {
+        std::vector<std::int64_t> all(5);
+        for (std::int32_t partition = 0; partition < partitions_; ++partition) all[partition] = start_of(partition);
+        return all;
+    }
+    // One step of a reader that begins at the head, and later resumes from the text of its position, again and again.
+    void follow(bool to_tail = false) {
+        StreamClient client{world_, client_node_};
+        if (!follower_) {
+            const std::vector<std::int64_t> before = starts();
+            follower_ = Follower{client.read({}, 0).position, before, starts()};
+            return note("a follower begins at " + follower_->position.to_string());
+        }
+        to_tail = to_tail || followers_random_.one_in(3);
+        const StreamClient::Read read = client.read(Position::parse(follower_->position.to_string()).value(),
+                                                    to_tail ? SIZE_MAX : followers_random_.between(1, 8));
+        follower_->position = read.position;
+        note("the follower comes to " + read.position.to_string());
+        for (const std::string& payload : read.payloads)
+            EXPECT_TRUE(follower_->seen.insert(std::stoul(payload)).second);
+        for (const Error& error : read.errors) {
+            EXPECT_TRUE(error.is(ErrorCode::kTruncated)) << error.to_string();
+            follower_->was_told = true;
+            // Nothing shows how long a deleted segment was, so a reader at its end gets the error too.
+            if (!error.detail().ends_with("was truncated away")) follower_->error = error.detail();
+        }
+        if (to_tail) check_follower(*std::exchange(follower_, {}));
+    }
+    void check_follower(const Follower& follower) {
+        give_up_records();
+        const std::vector<std::int64_t> now = starts();
+        bool has_missed = false;
+        for (std::size_t place = 0; place < list_.size(); ++place) {
+            const Entry& one = list_[place];
+            if (one.fate != Fate::kCommitted || follower.seen.contains(place)) continue;
+            has_missed |= one.offset >= follower.starts_min[one.partition] && one.offset < now[one.partition];
+            EXPECT_TRUE(follower.was_told || one.may_be_cleaned || one.offset < follower.starts_max[one.partition])
+                << "a reader has missed " << one.key << " at " << one.offset << " without an error";
+        }
+        EXPECT_TRUE(has_missed || follower.error.empty()) << "a reader that has missed nothing got: " << follower.error;
     }
 
     // Takes records, and settles some of those that the worker holds. Returns whether it had any.
@@ -465,6 +521,7 @@ private:
         erase();
         restart();
         EXPECT_EQ(read_stream(), consume());
+        if (follower_) follow(true);
         finish_queue();
 
         set_policy(compacts_ ? "compact,delete" : "delete");
@@ -476,6 +533,8 @@ private:
     }
 
     Random& random_ = world_.random();
+    SeededRandom followers_random_{seed()};
+    std::optional<Follower> follower_;
     Client* client_ = nullptr;
     std::vector<Entry> list_;  // in the order of the writes
     std::vector<Sender> senders_;

@@ -34,12 +34,15 @@ struct Position {
     std::map<SegmentId, std::int64_t> offsets;
     // The stream's history when the position was taken, or 0. A stream begins a new one whenever it may lose events.
     std::uint32_t history = 0;
+    // Only in a topic: each partition's first offset when the reader began at the head or at a time. The reader has not
+    // missed the records below, so it passes them without kTruncated.
+    std::vector<std::int64_t> partition_starts{};
 
     // One line of printable ASCII: "scope/stream:<epoch>.<number>@<offset>,...~<history and check>".
     std::string to_string() const;
     // kInvalidArgument: the text is malformed; the detail explains how.
     static Result<Position> parse(std::string_view text);
-    // Compares the places, and ignores the histories.
+    // Compares only the places.
     bool operator==(const Position& other) const { return stream == other.stream && offsets == other.offsets; }
 };
 

@@ -82,6 +82,44 @@ class DeletionTest(RetentionCase):
         for out in (first + rest, late.out):
             self.assertEqual([line[:8] for line in out.splitlines()], [value[:8] for value in old + new[6:]])
 
+    def test_groups_and_http_report_only_the_deletions_since_their_start(self) -> None:
+        def page(topic: str, start: str) -> dict:
+            url = f"http://{self.running.http}/api/v1/streams/shop/{topic}/page?from={start}&limit=1"
+            with urllib.request.urlopen(url, timeout=PATIENCE_S) as reply:
+                return json.load(reply)
+
+        def pages_are_truncated(topic: str, start: str) -> bool:
+            one = page(topic, start)
+            return one["truncated"] or (not one["at_tail"] and pages_are_truncated(topic, one["position"]))
+
+        starts = {}
+        for topic in ("grown", "late", "cleaned"):
+            self.side.create(topic, 1)
+            self.cli("group", "create", f"shop/early-{topic}", topic)
+            starts[topic] = page(topic, "head")["position"]
+        write(self.side, "grown", values(range(1)))
+        self.cli("stream", "update", "shop/grown", "--partitions", 2)
+        self.assertEqual(self.side.partitions("grown"), 2)
+        write(self.side, "grown", values(range(1, 6)), 1)
+        for topic in ("late", "cleaned"):
+            producer = begin(self.side, topic)
+            send(producer, topic, values(range(5)))
+            write(self.side, topic, values(range(5, 6)))
+            producer.commit_transaction(PATIENCE_S)
+        self.side.change("cleaned", "cleanup.policy", "compact,delete")
+        self.cli("storage", "erase")
+        for topic, start in starts.items():
+            with self.subTest(topic):
+                self.side.truncate(topic, int(topic == "grown"), 3)
+                self.cli("group", "create", f"shop/new-{topic}", topic)
+                early = run("read", f"shop/{topic}", "--group", f"early-{topic}", controller=self.controller)
+                self.refused(early, 1, "truncat")
+                kept = self.events(topic, "--group", f"new-{topic}")
+                self.assertEqual((len(kept), early.out.splitlines()), (3, kept))
+                self.cli("group", "reset", f"shop/early-{topic}", "--to", "head")
+                self.assertEqual(self.events(topic, "--group", f"early-{topic}"), kept)
+                self.assertEqual([pages_are_truncated(topic, one) for one in (start, "head")], [True, False])
+
     def test_the_command_prints_the_head_that_a_position_leaves(self) -> None:
         self.side.create("t", 1)
         self.cli("stream", "scale", "shop/t", "--segments", 4)
