@@ -198,7 +198,7 @@ class RecordTest(JavaTest):
         super().setUp()
         port = reserve_port()
         self.brokers = f"127.0.0.1:{port}"
-        self.running = self.server("--kafka-port", str(port))
+        self.running = self.server("--kafka-port", str(port), "--retention-period-seconds", "1")
         self.controller = self.running.controller
         self.connect(self.controller)
 
@@ -239,6 +239,10 @@ class RecordTest(JavaTest):
         keys = "".join(f"key{n}:again\n" for n in range(300)).encode()
         kcat(self.brokers, "-P", "-K:", "-X", "partitioner=murmur2", "-t", "compactedAndGrown", stdin=keys)
         self.assertEqual(len(set(self.consume("compactedAndGrown", "%k %p"))), 301)
+
+    @tiers.second
+    def test_only_readers_from_before_a_deletion_behind_a_growth_get_an_error(self):
+        self.java.do("record", "deletedBehindAGrowth", fault=self.step)
 
     @tiers.second
     def test_bookmarks(self):

@@ -5,7 +5,7 @@ import json
 
 from lib.flink import Job, Refused
 from lib.flink_case import INTERVAL, NO_PERIODIC, RESTORE, FlinkCase, shared, with_clause
-from lib.harness import wait_for
+from lib.harness import reserve_port, wait_for
 from lib.kafka import kcat
 
 COLUMNS = """n INT, k STRING METADATA FROM 'key', headers MAP<STRING, BYTES> METADATA,
@@ -79,6 +79,28 @@ class RecordTest(TableCase):
         for name, start in (("whole", "earliest"), ("since", "2020-01-01T00:00:00Z")):
             self.table(name, stream, "n INT", **{"format": "csv", "scan.start": start, "scan.end": "latest"})
             self.assertEqual(self.cluster.sql(f"SELECT SUM(n) FROM {name}", rows=1), [["1001"]])
+
+    def test_only_a_job_from_before_a_deletion_behind_a_growth_fails(self):
+        port = reserve_port()
+        self.controller = self.server("--kafka-port", str(port), "--retention-period-seconds", "1").controller
+        lines = self.lines()
+        topic, stream = self.topic(lines)
+        produce = (f"127.0.0.1:{port}", "-P", "-t", topic, "-X", "batch.num.messages=10", "-p")
+        kcat(*produce, "0", stdin=b"1000\n")
+        lines.cli("stream", "update", stream, "--partitions", "2")
+        kcat(*produce, "1", stdin=b"1\n" * 900)
+        lines.cli("stream", "update", stream, "--set", "retention.bytes=500")
+        # A read would fail if the deletion overtook it.
+        first_offset = (f"127.0.0.1:{port}", "-Q", "-t", f"{topic}:1:-2")
+        wait_for(lambda: int(kcat(*first_offset).split()[-1]) > 0, "retention", pause_s=0.2)
+        total = sum(map(int, lines.cli("read", stream).split()))
+        for mode in ("batch", "streaming"):
+            self.cluster.session({"parallelism.default": 1, "execution.runtime-mode": mode})
+            for name, start in (("fresh", "earliest"), ("early", f"{stream}:0.0@0")):
+                self.table(name, stream, "n INT", **{"format": "csv", "scan.start": start, "scan.end": "latest"})
+            self.assertEqual(sum(int(row[0]) for row in self.cluster.sql("SELECT n FROM fresh")), total)
+            with self.assertRaisesRegex(Refused, "before the head|a truncation of stream"):
+                self.cluster.sql("SELECT n FROM early")
 
     def test_a_job_copies_whole_records_with_their_event_time(self):
         lines = self.lines()

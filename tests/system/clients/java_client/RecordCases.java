@@ -199,6 +199,46 @@ final class RecordCases {
         }
     }
 
+    /** The idle partition keeps the head before the growth. */
+    void deletedBehindAGrowth() throws IOException {
+        Driver.fault("millrace stream create " + stream + " --partitions 1");
+        try (EventWriter writer = client.writer(stream)) {
+            writer.write("old", bytes("old"));
+        }
+        Position early = client.streams().head(stream);
+        GroupName group = new GroupName("kafka", "early");
+        client.groups().create(group, GroupConfig.of(stream));
+        Driver.fault("millrace stream update " + stream + " --partitions 2");
+        for (int turn = 0; turn < 2; ++turn) Driver.fault("produce " + stream.stream() + " -p 1");
+        Driver.fault("millrace stream update " + stream + " --set retention.bytes=1000");
+        GroupCases.await(
+                "retention",
+                () -> !client.streams().head(stream).partitionStarts().isEmpty());
+        Position head = client.streams().head(stream);
+        equal(early, head);
+        check(client.segments().between(head, client.streams().tail(stream)).size() == 2, "a span is missing");
+
+        try (EventReader reader = client.reader(early);
+                GroupReader member = client.groups().join(group)) {
+            for (Function<Duration, Event> one : List.<Function<Duration, Event>>of(reader::next, member::next)) {
+                next(one);
+                refused(Code.TRUNCATED, () -> next(one));
+            }
+        }
+        GroupName fresh = new GroupName("kafka", "fresh");
+        client.groups().create(fresh, GroupConfig.of(stream));
+        client.groups().reset(group, GroupConfig.of(stream).from(head));
+        try (EventReader reader = client.reader(Position.parse(head.toString()));
+                GroupReader again = client.groups().join(group);
+                GroupReader member = client.groups().join(fresh)) {
+            for (Function<Duration, Event> one :
+                    List.<Function<Duration, Event>>of(reader::next, again::next, member::next)) {
+                next(one);
+                next(one);
+            }
+        }
+    }
+
     /** On the client's thread, a writer cannot ask whether its stream has become a topic. */
     void largeEventMeetsTheConversion() throws IOException {
         client.streams().create(stream, StreamConfig.of(1));

@@ -49,6 +49,7 @@ final class BookmarkCalls {
                     .setScope(position.stream().scope())
                     .setStream(position.stream().stream())
                     .setHistory(position.history())
+                    .addAllPartitionStarts(position.partitionStarts())
                     .addAllSegments(position.offsets().keySet().stream()
                             .map(SegmentId::value)
                             .toList())
@@ -110,6 +111,10 @@ final class BookmarkCalls {
         for (int i = 0; i < message.getSegmentsCount(); ++i) {
             offsets.put(new SegmentId(message.getSegments(i)), message.getOffsets(i));
         }
-        return new Position(new StreamName(message.getScope(), message.getStream()), offsets, message.getHistory());
+        return new Position(
+                new StreamName(message.getScope(), message.getStream()),
+                offsets,
+                message.getHistory(),
+                message.getPartitionStartsList());
     }
 }

@@ -4,6 +4,7 @@ package io.millrace;
 import com.google.protobuf.MessageLite;
 import io.millrace.MillraceException.Code;
 import io.millrace.proto.Pb;
+import io.millrace.proto.TopicCalls;
 import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.HashMap;
@@ -49,6 +50,21 @@ final class ControllerCalls {
     CompletableFuture<TopicKeys> topic(StreamName stream, Controllers.Patience patience) {
         return controllers.call(
                 "getStreamConfiguration", Messages.stream(stream), Pb.StreamConfig.parser(), patience, TopicKeys::of);
+    }
+
+    CompletableFuture<TopicCalls.Topic> describeTopic(StreamName topic, boolean withOffsets) {
+        MessageLite request = TopicCalls.TopicRequest.newBuilder()
+                .setScope(topic.scope())
+                .setTopic(topic.stream())
+                .setByStream(true)
+                .setWithOffsets(withOffsets)
+                .build();
+        return controllers.call(
+                "/millrace.Cluster/describeTopic",
+                request,
+                TopicCalls.Topic.parser(),
+                controllers.normally,
+                reply -> reply);
     }
 
     /** Sorted by keys; empty if the stream is sealed. */

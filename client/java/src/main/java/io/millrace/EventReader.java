@@ -21,6 +21,7 @@ public final class EventReader implements AutoCloseable {
     private final @Nullable Position until;
     private final NavigableMap<SegmentId, KeyRange> untilKeys;
     private final Map<SegmentId, Long> offsets;
+    private final List<Long> partitionStarts;
     private final SegmentGraph graph;
     private final SegmentReader segments;
     private final AtomicBoolean inUse = new AtomicBoolean();
@@ -37,6 +38,7 @@ public final class EventReader implements AutoCloseable {
         // All events of a stream that was created again are unread.
         streamWasReplaced = !checked && !positions.isOfThisStream(from);
         Position start = streamWasReplaced ? core.loop.await(() -> core.calls.positionAt(stream, 0)) : from;
+        partitionStarts = streamWasReplaced ? PartitionStarts.find(core, stream) : from.partitionStarts();
         offsets = new HashMap<>(start.offsets());
         List<SegmentId> first = new ArrayList<>(start.offsets().keySet());
         if (until == null) {
@@ -51,6 +53,7 @@ public final class EventReader implements AutoCloseable {
         if (until != null) positions.checkComplete(until);
         graph = new SegmentGraph(first);
         segments = new SegmentReader(core, stream);
+        segments.beganAt(partitionStarts);
         begin(first);
     }
 
@@ -80,7 +83,7 @@ public final class EventReader implements AutoCloseable {
         enter();
         try {
             if (events != null) offsets.put(events.segment(), events.offset());
-            return new Position(stream, offsets, history);
+            return new Position(stream, offsets, history, partitionStarts);
         } finally {
             inUse.setRelease(false);
         }

@@ -9,9 +9,11 @@ import java.util.Deque;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.NavigableSet;
 import java.util.Objects;
 import java.util.Set;
 import java.util.TreeMap;
+import java.util.TreeSet;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 import org.jspecify.annotations.Nullable;
@@ -89,6 +91,9 @@ final class GroupInbox {
     /** The lane of the event that the application may still be working on, and that event's offset. */
     private @Nullable Lane inHand;
 
+    /** The client's thread reads this without the lock. */
+    volatile NavigableSet<String> startNotes = new TreeSet<>();
+
     private long inHandOffset;
     private boolean mustSettle;
     private @Nullable Reach checkpoint;
@@ -127,7 +132,7 @@ final class GroupInbox {
             long begin = Math.max(0, offset);
             SegmentSpan span =
                     new SegmentSpan(segment.id(), begin, Math.max(begin, ends.getOrDefault(segment, SegmentSpan.OPEN)));
-            SegmentFetcher fetcher = new SegmentFetcher(core, stores, connected, segment.stream(), span);
+            SegmentFetcher fetcher = new SegmentFetcher(core, stores, connected, segment.stream(), span, () -> starts(segment));
             // Pravega's reader stores -1 for a segment that it has read to the end.
             if (offset < 0) fetcher.skipToEnd();
             added.add(new Lane(segment, fetcher, offset));
@@ -371,6 +376,10 @@ final class GroupInbox {
         if (abandonedReads < SegmentReader.ABANDONED_READS_MAX) return;
         abandonedReads = 0;
         core.loop.execute(() -> stores.links.shutAll(link -> link.error("lost a connection that the client retired")));
+    }
+
+    private List<Long> starts(GroupSegment segment) {
+        return PartitionStarts.noted(startNotes, segment.stream());
     }
 
     private void fetch(Lane lane) {

@@ -46,9 +46,15 @@ public final class Groups {
     public boolean create(GroupName group, GroupConfig config) {
         checkPositions(config);
         GroupSettings wanted = checked(GroupSettings.DEFAULT.with(config)).as(UUID.randomUUID(), 0);
+        List<GroupUpdate> notes = PartitionStarts.note(startsOf(config));
         boolean created = calls.create(group, wanted).id().equals(wanted.id());
-        // Pravega's readers expect the first state to exist.
-        stateOf(group);
+        try (GroupReplica replica = new GroupReplica(calls, group)) {
+            // Pravega's readers expect the first state to exist.
+            replica.refresh();
+            if (created && !notes.isEmpty()) {
+                replica.write(state -> state.settings.generation() == 0 ? notes : List.of());
+            }
+        }
         return created;
     }
 
@@ -101,7 +107,11 @@ public final class Groups {
             Map<SegmentId, Long> end = until.isEmpty()
                     ? until
                     : Frontier.find(core, stream, until, Map.of()).cut();
-            places.add(new Position(stream, one.getValue().offsets(), history.in(stream)));
+            places.add(new Position(
+                    stream,
+                    one.getValue().offsets(),
+                    history.in(stream),
+                    PartitionStarts.noted(PartitionStarts.notesOf(state), stream)));
             unread += new Segments(core)
                     .bytesBetween(stream, GroupCalls.numbered(one.getValue().cut()), GroupCalls.numbered(end));
         }
@@ -180,7 +190,7 @@ public final class Groups {
     public void reset(GroupName group, GroupConfig config) {
         GroupSettings stored = calls.fetch(group);
         checkPositions(config);
-        restart(group, stored.with(config));
+        restart(group, stored.with(config), startsOf(config));
     }
 
     /**
@@ -218,17 +228,22 @@ public final class Groups {
                         : failure;
             }
         });
-        restart(group, stored.startingAt(starts));
+        Map<StreamName, List<Long>> partitionStarts = new HashMap<>();
+        replaced.forEach(stream -> partitionStarts.put(stream, PartitionStarts.find(core, stream)));
+        restart(group, stored.startingAt(starts), partitionStarts);
     }
 
     /** Restarts every stream at {@link Streams#positionAt} this time. It takes deleted streams out of the group. */
     public void reset(GroupName group, Instant time) {
         GroupSettings stored = calls.fetch(group);
         Map<StreamName, Map<SegmentId, Long>> starts = GroupSettings.byStream();
-        readableStreams(stored)
-                .forEach(stream ->
-                        starts.put(stream, streams.positionAt(stream, time).offsets()));
-        restart(group, stored.startingAt(starts));
+        Map<StreamName, List<Long>> partitionStarts = new HashMap<>();
+        for (StreamName stream : readableStreams(stored)) {
+            Position start = streams.positionAt(stream, time);
+            starts.put(stream, start.offsets());
+            partitionStarts.put(stream, start.partitionStarts());
+        }
+        restart(group, stored.startingAt(starts), partitionStarts);
     }
 
     /**
@@ -313,7 +328,19 @@ public final class Groups {
         return Frontier.find(core, stream, cut, until).active;
     }
 
-    private void restart(GroupName group, GroupSettings wanted) {
+    private Map<StreamName, List<Long>> startsOf(GroupConfig config) {
+        Map<StreamName, List<Long>> starts = new HashMap<>();
+        for (GroupConfig.Source one : config.sources()) {
+            starts.put(
+                    one.stream(),
+                    one.from() == null
+                            ? PartitionStarts.find(core, one.stream())
+                            : one.from().partitionStarts());
+        }
+        return starts;
+    }
+
+    private void restart(GroupName group, GroupSettings wanted, Map<StreamName, List<Long>> partitionStarts) {
         GroupSettings next = checked(wanted);
         try (GroupReplica replica = new GroupReplica(calls, group)) {
             replica.refresh();
@@ -326,8 +353,15 @@ public final class Groups {
             long generation = next.generation() + 1;
             try {
                 GroupUpdate first = calls.firstState(next.as(next.id(), generation));
-                replica.write(
-                        state -> state.settings.generation() < generation ? Marker.restart(state, first) : List.of());
+                replica.write(state -> {
+                    List<GroupUpdate> updates = new ArrayList<>();
+                    // A reader may have finished the reset.
+                    if (state.settings.generation() < generation) updates.addAll(Marker.restart(state, first));
+                    if (state.settings.generation() <= generation) {
+                        updates.addAll(PartitionStarts.note(partitionStarts));
+                    }
+                    return updates;
+                });
             } catch (MillraceException failure) {
                 throw failure.during("the reset of reader group " + group + " has begun")
                         .withEffect(true);

@@ -5,6 +5,7 @@ import java.nio.charset.StandardCharsets;
 import java.util.Collections;
 import java.util.HashMap;
 import java.util.HexFormat;
+import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.StringJoiner;
@@ -22,17 +23,27 @@ import org.jspecify.annotations.Nullable;
  * comes from another server, or lies behind events that a restore, a recovery or a failover has lost.
  *
  * @param history the stream's history when the position was taken, or 0; {@link #equals} ignores it
+ * @param partitionStarts only in a topic: each partition's first offset when the reader began at the head or at a time.
+ *     The reader passes the records below without TRUNCATED. {@link #equals} ignores them
  */
-public record Position(StreamName stream, Map<SegmentId, Long> offsets, int history) {
-    private static final Pattern SUFFIX = Pattern.compile("~([0-9a-f]{8})[0-9a-f]{4}");
+public record Position(StreamName stream, Map<SegmentId, Long> offsets, int history, List<Long> partitionStarts) {
+    private static final Pattern SUFFIX = Pattern.compile("~([0-9a-f]{8})([.0-9]*\\.)?[0-9a-f]{4}");
     private static final Pattern ENTRY = Pattern.compile("(\\d+)\\.(\\d+)@(\\d+)");
 
     /** Copies the offsets. There must be at least one, and none may be negative. */
     public Position {
         offsets = Collections.unmodifiableMap(new TreeMap<>(offsets));
-        if (offsets.isEmpty() || Collections.min(offsets.values()) < 0) {
+        partitionStarts = List.copyOf(partitionStarts);
+        if (partitionStarts.stream().anyMatch(start -> start < 0)
+                || offsets.isEmpty()
+                || Collections.min(offsets.values()) < 0) {
             throw MillraceException.invalid("a position needs at least one segment, and has no negative offset");
         }
+    }
+
+    /** Makes a position whose reader reports all deleted records that it passes. */
+    public Position(StreamName stream, Map<SegmentId, Long> offsets, int history) {
+        this(stream, offsets, history, List.of());
     }
 
     /** Makes a position without a history. */
@@ -61,7 +72,9 @@ public record Position(StreamName stream, Map<SegmentId, Long> offsets, int hist
         }
         Matcher suffix = SUFFIX.matcher(text.substring(end));
         int history = suffix.matches() ? HexFormat.fromHexDigits(suffix.group(1)) : 0;
-        Position position = new Position(StreamName.parse(text.substring(0, colon)), offsets, history);
+        List<Long> starts =
+                history == 0 || suffix.group(2) == null ? List.of() : PartitionStarts.parse(suffix.group(2));
+        Position position = new Position(StreamName.parse(text.substring(0, colon)), offsets, history, starts);
         if (position.toString().endsWith(text.substring(end))) return position;
         throw MillraceException.invalid("'" + MillraceException.shown(text) + "' is not a position: it was changed or"
                 + " cut short. If you have edited it on purpose, remove the '~' and all that follows");
@@ -73,7 +86,11 @@ public record Position(StreamName stream, Map<SegmentId, Long> offsets, int hist
     }
 
     Position in(int otherHistory) {
-        return new Position(stream, offsets, otherHistory);
+        return new Position(stream, offsets, otherHistory, partitionStarts);
+    }
+
+    Position withStarts(List<Long> starts) {
+        return new Position(stream, offsets, history, starts);
     }
 
     @Override
@@ -93,6 +110,7 @@ public record Position(StreamName stream, Map<SegmentId, Long> offsets, int hist
         offsets.forEach((segment, offset) -> places.add(segment + "@" + offset));
         if (history == 0) return stream + ":" + places;
         String checked = places + "~" + HexFormat.of().toHexDigits(history);
+        if (!partitionStarts.isEmpty()) checked += PartitionStarts.spell(partitionStarts) + ".";
         CRC32C check = new CRC32C();
         check.update(checked.getBytes(StandardCharsets.US_ASCII));
         return stream + ":" + checked + HexFormat.of().toHexDigits((short) check.getValue());

@@ -86,7 +86,11 @@ final class Positions {
     Position completeStored(Position position, Map<SegmentId, Long> until) {
         try {
             StreamName stream = position.stream();
-            return new Position(stream, Frontier.complete(core, stream, position.offsets(), until), position.history());
+            return new Position(
+                    stream,
+                    Frontier.complete(core, stream, position.offsets(), until),
+                    position.history(),
+                    position.partitionStarts());
         } catch (MillraceException failure) {
             if (GroupCalls.isAboutTheStream(failure) || failure.code() == Code.PERMISSION_DENIED) return position;
             throw failure;

@@ -9,6 +9,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Consumer;
 import java.util.function.LongFunction;
+import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /** Reads one span of a segment in order, and retries until its store answers. */
@@ -21,6 +22,7 @@ final class SegmentFetcher {
     /** Any thread may set this. */
     volatile boolean stopped;
 
+    private final Supplier<List<Long>> partitionStarts;
     private final Core core;
     private final StoreCalls stores;
     private final Locations.Key key;
@@ -47,7 +49,14 @@ final class SegmentFetcher {
     private int history;
 
     /** Any thread. */
-    SegmentFetcher(Core core, StoreCalls stores, AtomicBoolean connected, StreamName stream, SegmentSpan span) {
+    SegmentFetcher(
+            Core core,
+            StoreCalls stores,
+            AtomicBoolean connected,
+            StreamName stream,
+            SegmentSpan span,
+            Supplier<List<Long>> partitionStarts) {
+        this.partitionStarts = partitionStarts;
         this.core = core;
         this.stores = stores;
         this.span = span;
@@ -168,7 +177,9 @@ final class SegmentFetcher {
             offset = asksAgain ? offset - cutter.pendingPositions() : refusal.number();
             cutter = new EventCutter();
             sparse = true;
-            if (!asksAgain) item = new SegmentReader.Gap(span.segment(), offset);
+            if (!asksAgain && !PartitionStarts.cover(partitionStarts.get(), refusal.text())) {
+                item = new SegmentReader.Gap(span.segment(), offset);
+            }
         } else if (sparse
                 && reply instanceof Wire.Read read
                 && read.offset() == offset

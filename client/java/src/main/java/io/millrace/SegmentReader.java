@@ -102,6 +102,7 @@ public final class SegmentReader implements AutoCloseable {
     /** At most one for each segment, because a fetcher continues only after poll() has taken its item. */
     private final Queue<Arrival> arrivals = new ArrayDeque<>();
 
+    private volatile List<Long> partitionStarts = List.of();
     private Runnable listener = () -> {};
     private @Nullable MillraceException failure;
     private boolean woken;
@@ -135,7 +136,7 @@ public final class SegmentReader implements AutoCloseable {
     public synchronized void add(Collection<SegmentSpan> spans, ToIntFunction<SegmentSpan> historyOf) {
         Map<SegmentId, SegmentFetcher> added = new LinkedHashMap<>();
         for (SegmentSpan span : spans) {
-            SegmentFetcher fetcher = new SegmentFetcher(core, stores, connected, stream, span);
+            SegmentFetcher fetcher = new SegmentFetcher(core, stores, connected, stream, span, () -> partitionStarts);
             fetcher.follow(historyOf.applyAsInt(span), this::historiesAfter);
             if (added.put(span.segment(), fetcher) != null || fetchers.containsKey(span.segment())) {
                 throw MillraceException.invalid("the reader has segment " + span.segment() + " already");
@@ -144,6 +145,14 @@ public final class SegmentReader implements AutoCloseable {
         if (failure != null) return;
         fetchers.putAll(added);
         added.values().forEach(this::fetch);
+    }
+
+    /**
+     * Takes the {@link Position#partitionStarts} of the position at which the caller began. Call it before
+     * {@link #add}, or a topic can have a {@link Gap} for records that were gone by then.
+     */
+    public void beganAt(List<Long> starts) {
+        partitionStarts = List.copyOf(starts);
     }
 
     /** Stops reading a segment, and drops what the reader has fetched of it. To pause a segment, add it again later. */

@@ -122,7 +122,10 @@ public final class Segments {
      */
     public List<SegmentSpan> between(Position from, Position until) {
         StreamName stream = from.stream();
-        return spans(stream, positions.cutOf(stream, from), positions.cutOf(stream, until), true);
+        // A topic's head can lie before deleted records. Nothing is missing if no partition has lost any since.
+        boolean isFresh =
+                !from.partitionStarts().isEmpty() && from.partitionStarts().equals(PartitionStarts.find(core, stream));
+        return spans(stream, positions.cutOf(stream, from), positions.cutOf(stream, until), !isFresh);
     }
 
     /** Returns the stored bytes behind a position, in its segments and all later ones. Each event has a header of 8. */

@@ -129,19 +129,12 @@ public final class Streams {
 
     /** Returns how a topic divides its keys. Throws NOT_FOUND if the stream is not a topic. */
     public Partitions partitions(StreamName topic) {
-        return ask(
-                "/millrace.Cluster/describeTopic",
-                TopicCalls.TopicRequest.newBuilder()
-                        .setScope(topic.scope())
-                        .setTopic(topic.stream())
-                        .setByStream(true)
-                        .build(),
-                TopicCalls.Topic.parser(),
-                reply -> new Partitions(
-                        reply.getPartitionsList().stream()
-                                .map(one -> new KeyRange(one.getLow(), one.getHigh()))
-                                .toList(),
-                        reply.getKafkaHash()));
+        TopicCalls.Topic reply = core.loop.await(() -> core.calls.describeTopic(topic, false));
+        return new Partitions(
+                reply.getPartitionsList().stream()
+                        .map(one -> new KeyRange(one.getLow(), one.getHigh()))
+                        .toList(),
+                reply.getKafkaHash());
     }
 
     /**
@@ -257,7 +250,10 @@ public final class Streams {
     /** Returns the position before the oldest event. */
     public Position head(StreamName stream) {
         int history = new Positions(core).histories(stream).current();
-        return core.loop.await(() -> core.calls.positionAt(stream, 0)).in(history);
+        return core.loop
+                .await(() -> core.calls.positionAt(stream, 0))
+                .in(history)
+                .withStarts(PartitionStarts.find(core, stream));
     }
 
     /**
@@ -270,7 +266,7 @@ public final class Streams {
         Positions positions = new Positions(core);
         int history = positions.histories(stream).current();
         Position found = core.loop.await(() -> core.calls.positionAt(stream, millis));
-        return positions.completeStored(found.in(history), Map.of());
+        return positions.completeStored(found.in(history), Map.of()).withStarts(PartitionStarts.find(core, stream));
     }
 
     /** Returns a position behind every event that was acknowledged before this call. */

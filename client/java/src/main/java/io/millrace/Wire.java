@@ -177,13 +177,13 @@ final class Wire {
         return readRecords(segment, offset, length, false);
     }
 
-    /** With {@code sparse}, the reader is between two records, and takes a reply with gaps. */
+    /** With {@code sparse}, the reader is between two records, and takes a reply with gaps for cleaned ones. */
     static Request readRecords(String segment, long offset, int length, boolean sparse) {
         Request plain = read(segment, offset, length);
         return new Request(plain.type, 0, (out, id, token) -> {
             plain.fields.write(out, id, token);
             out.writeInt(0x4d525245).writeByte(1);
-            if (sparse) out.writeByte(1);
+            if (sparse) out.writeByte(1).writeByte(1);
         });
     }
 
@@ -253,14 +253,17 @@ final class Wire {
             case 51 -> new Refusal(in.readLong(), Why.SEALED, "", -1);
             case 53 -> new Refusal(in.readLong(), Why.NO_SEGMENT, "", -1);
             case 55 -> new Refusal(in.skipBytes(ID_BYTES).readLong(), Why.CONDITION, "", -1);
-            case 56 ->
-                new Refusal(in.readLong(), Why.TRUNCATED, "", skipText(in).readLong());
+            case 56 -> truncation(in.readLong(), skipText(in).readLong(), in);
             case 57 -> new Refusal(in.readLong(), Why.UNSUPPORTED, reason(in), -1);
             case 59 -> new Merged(in.readLong());
             case 60 -> new Refusal(in.readLong(), Why.TOKEN, reason(in), in.readInt());
             case 61 -> new Refusal(in.readLong(), Why.OTHER, reason(skipText(in)), in.readInt());
             default -> throw malformed("a frame of the unexpected type " + type);
         };
+    }
+
+    private static Reply truncation(long id, long start, ByteBuf in) {
+        return new Refusal(id, Why.TRUNCATED, in.isReadable() ? reason(in) : "", start);
     }
 
     private static Reply doneIf(long id, boolean success) {

@@ -20,22 +20,27 @@ final class BatchEnumerator implements SplitEnumerator<Split, Planner.State> {
     private final SplitEnumeratorContext<Split> context;
     private final Settings settings;
     private final Deque<Split> unread = new ArrayDeque<>();
+    private List<Long> partitionStarts = List.of();
 
     BatchEnumerator(SplitEnumeratorContext<Split> context, Settings settings) {
         this.context = context;
         this.settings = settings;
     }
 
-    static List<SegmentSpan> spans(Settings settings) {
+    /** The spans that a job reads, and the position at which they begin. */
+    record Plan(List<SegmentSpan> spans, Position from) {}
+
+    static Plan plan(Settings settings) {
         try (MillraceClient client = settings.connect()) {
             Position from = settings.place(MillraceOptions.START).apply(client);
             Position until = settings.place(MillraceOptions.END).apply(client);
             try {
-                return client.segments().between(from, until);
+                return new Plan(client.segments().between(from, until), from);
             } catch (MillraceException failure) {
                 boolean truncated = failure.code() == MillraceException.Code.TRUNCATED;
                 if (!truncated || !settings.get(MillraceOptions.SKIP_TRUNCATED)) throw failure;
-                return client.segments().between(client.streams().head(settings.stream()), until);
+                Position head = client.streams().head(settings.stream());
+                return new Plan(client.segments().between(head, until), head);
             }
         }
     }
@@ -47,7 +52,9 @@ final class BatchEnumerator implements SplitEnumerator<Split, Planner.State> {
                     MillraceOptions.BOOKMARK,
                     "a batch job has no checkpoints to publish. Run it in streaming mode with 'scan.end'");
         }
-        Outages.atStart(() -> spans(settings)).stream()
+        Plan plan = Outages.atStart(() -> plan(settings));
+        partitionStarts = plan.from().partitionStarts();
+        plan.spans().stream()
                 .sorted(Comparator.comparingLong(span -> span.begin() - span.end()))
                 .map(span -> new Split(span.segment().value(), 0, 1, span.begin(), span.end(), Split.Kind.SMALL, null))
                 .forEach(unread::add);
@@ -84,7 +91,7 @@ final class BatchEnumerator implements SplitEnumerator<Split, Planner.State> {
 
     @Override
     public void addReader(int subtask) {
-        context.sendEventToSourceReader(subtask, new Messages.RollCall());
+        context.sendEventToSourceReader(subtask, new Messages.RollCall(partitionStarts));
     }
 
     @Override

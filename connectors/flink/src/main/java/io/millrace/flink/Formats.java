@@ -27,14 +27,16 @@ final class Formats {
                 write(out, state.waiting());
                 write(out, state.assigned());
                 write(out, state.ends());
-                if (!state.mark().isEmpty()) write(out, state.mark());
+                if (!state.mark().isEmpty() || !state.partitionStarts().isEmpty()) write(out, state.mark());
+                for (long start : state.partitionStarts()) out.writeLong(start);
             },
             (in, version) -> new Planner.State(
                     text(in),
                     splits(in, version),
                     splits(in, version),
                     splits(in, version),
-                    in.hasRemaining() ? text(in) : ""));
+                    in.hasRemaining() ? text(in) : "",
+                    partitionStarts(in)));
 
     static final SimpleVersionedSerializer<TransactionCommitter.Prepared> TRANSACTION = new Checked<>(
             1,
@@ -143,6 +145,13 @@ final class Formats {
         byte[] bytes = new byte[count(in)];
         in.get(bytes);
         return new String(bytes, UTF_8);
+    }
+
+    private static List<Long> partitionStarts(ByteBuffer in) {
+        List<Long> starts = new ArrayList<>();
+        while (in.hasRemaining()) starts.add(in.getLong());
+        require(starts.stream().allMatch(start -> start >= 0));
+        return starts;
     }
 
     private static List<Split> splits(ByteBuffer in, int version) {

@@ -18,8 +18,10 @@ final class Messages {
     /**
      * The enumerator's answer to a reader's registration. Only now has the reader all its restored splits, because a
      * HybridSource adds them after the start.
+     *
+     * @param partitionStarts those of the position at which the job began
      */
-    record RollCall() implements SourceEvent {}
+    record RollCall(List<Long> partitionStarts) implements SourceEvent {}
 
     /** A reader's first report. It reads none of the restored splits, but keeps them in its state until the answer. */
     record Hello(List<Split> restored) implements SourceEvent {}

@@ -113,7 +113,7 @@ public final class MillraceSource<T>
     public int inferParallelism(Context context) {
         List<SegmentSpan> spans;
         try {
-            spans = BatchEnumerator.spans(settings);
+            spans = BatchEnumerator.plan(settings).spans();
         } catch (MillraceException failure) {
             if (failure.code() != MillraceException.Code.UNAVAILABLE) throw failure;
             // The number is only advice, and the enumerator asks the server again.

@@ -48,14 +48,25 @@ final class Planner {
      * @param assigned splits whose offsets are in the readers' state
      * @param ends the position at which a bounded source stops
      * @param mark the job's mark on its bookmark, or an empty text; the enumerator adds it
+     * @param partitionStarts those of the position at which the job began; the enumerator adds them
      */
-    record State(String stream, List<Split> waiting, List<Split> assigned, List<Split> ends, String mark) {
+    record State(
+            String stream,
+            List<Split> waiting,
+            List<Split> assigned,
+            List<Split> ends,
+            String mark,
+            List<Long> partitionStarts) {
         State(String stream, List<Split> waiting, List<Split> assigned, List<Split> ends) {
-            this(stream, waiting, assigned, ends, "");
+            this(stream, waiting, assigned, ends, "", List.of());
         }
 
         State withMark(String text) {
-            return new State(stream, waiting, assigned, ends, text);
+            return new State(stream, waiting, assigned, ends, text, partitionStarts);
+        }
+
+        State withStarts(List<Long> starts) {
+            return new State(stream, waiting, assigned, ends, mark, starts);
         }
 
         boolean isFinished() {

@@ -36,7 +36,7 @@ final class Publisher {
 
     private record Parts(Planner.State planner, Map<Integer, List<Split>> readers, boolean isLast) {}
 
-    private record Due(long checkpoint, Unread unread, List<Split> ends, boolean isLast) {}
+    private record Due(long checkpoint, Unread unread, List<Split> ends, List<Long> partitionStarts, boolean isLast) {}
 
     private final MillraceClient client;
     private final StreamName stream;
@@ -106,7 +106,9 @@ final class Publisher {
         if (unread == null) return;
         pending.remove(completed);
         taken = completed;
-        if (newest.getAndSet(new Due(completed, unread, parts.planner.ends(), parts.isLast)) == null) {
+        if (newest.getAndSet(
+                        new Due(completed, unread, parts.planner.ends(), parts.planner.partitionStarts(), parts.isLast))
+                == null) {
             background.execute(() -> publish(newest.getAndSet(null)));
         }
     }
@@ -183,10 +185,10 @@ final class Publisher {
     private Position positionOf(Due due) {
         Map<SegmentId, Long> unread = offsetsOf(due.unread.oldest());
         int history = historyOf(due.unread.oldest());
-        if (!due.unread.omitsKeys()) return new Position(stream, unread, history);
+        if (!due.unread.omitsKeys()) return new Position(stream, unread, history, due.partitionStarts);
         Position until = due.ends.isEmpty() ? null : new Position(stream, offsetsOf(Unread.oldestOf(due.ends)));
         return new Position(
-                stream, client.segments().positionOf(stream, unread, until).offsets(), history);
+                stream, client.segments().positionOf(stream, unread, until).offsets(), history, due.partitionStarts);
     }
 
     /** The splits of a job that has outlived a restore differ until each has had an event. */

@@ -305,7 +305,8 @@ final class SplitReader<T> implements SourceReader<T, Split> {
 
     @Override
     public void handleSourceEvents(SourceEvent event) {
-        if (event instanceof Messages.RollCall) {
+        if (event instanceof Messages.RollCall call) {
+            segments.beganAt(call.partitionStarts());
             greeted = true;
             context.sendSourceEventToCoordinator(new Messages.Hello(List.copyOf(restored)));
         }

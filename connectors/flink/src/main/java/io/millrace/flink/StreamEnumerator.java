@@ -36,6 +36,7 @@ final class StreamEnumerator implements SplitEnumerator<Split, Planner.State>, P
     private volatile long unassignedBytes;
     private long reportedBytes;
     private double meanEventBytes;
+    private List<Long> partitionStarts = List.of();
     private boolean planIsDue;
     private boolean ended;
     private volatile boolean closed;
@@ -88,6 +89,7 @@ final class StreamEnumerator implements SplitEnumerator<Split, Planner.State>, P
         startPublisher(hasCheckpoints);
         // The job that had the bookmark may have moved it once more before it stopped.
         if (publisher != null && restored == null) frontier = firstState();
+        partitionStarts = frontier.partitionStarts();
         planner = new Planner(frontier, context.currentParallelism(), hasCheckpoints, keepsOrder);
         context.metricGroup().gauge("segmentsAwaitingCheckpoint", () -> delayedSplits);
         context.metricGroup()
@@ -104,11 +106,13 @@ final class StreamEnumerator implements SplitEnumerator<Split, Planner.State>, P
     }
 
     private Planner.State firstState() {
+        Position start = positionOf(MillraceOptions.START);
         return new Planner.State(
-                settings.stream().toString(),
-                splitsAt(MillraceOptions.START),
-                List.of(),
-                settings.isBounded() ? splitsAt(MillraceOptions.END) : List.of());
+                        settings.stream().toString(),
+                        splitsAt(start),
+                        List.of(),
+                        settings.isBounded() ? splitsAt(positionOf(MillraceOptions.END)) : List.of())
+                .withStarts(start.partitionStarts());
     }
 
     private void startPublisher(boolean hasCheckpoints) {
@@ -151,9 +155,13 @@ final class StreamEnumerator implements SplitEnumerator<Split, Planner.State>, P
         return context.registeredReaders().size() >= context.currentParallelism();
     }
 
-    private List<Split> splitsAt(ConfigOption<String> option) {
+    private Position positionOf(ConfigOption<String> option) {
         Position position = Outages.atStart(() -> settings.place(option).apply(client));
         LOG.info("{} is {}", option.key(), position);
+        return position;
+    }
+
+    private List<Split> splitsAt(Position position) {
         List<Split> splits = new ArrayList<>();
         Outages.atStart(() -> client.segments().at(position))
                 .forEach((at, offset) -> splits.add(Split.of(at, offset, Split.Kind.SMALL, position.history())));
@@ -226,7 +234,7 @@ final class StreamEnumerator implements SplitEnumerator<Split, Planner.State>, P
         }
         ticksInNeed = 0;
         firstCheckpoint = Math.min(firstCheckpoint, checkpoint);
-        Planner.State state = planner.snapshot(checkpoint);
+        Planner.State state = planner.snapshot(checkpoint).withStarts(partitionStarts);
         return publisher == null ? state : publisher.snapshot(checkpoint, state, checkpointing.stopsJob(checkpoint));
     }
 
@@ -245,7 +253,7 @@ final class StreamEnumerator implements SplitEnumerator<Split, Planner.State>, P
         if (planner == null) return;
         hadAllReaders |= hasAllReaders();
         planner.reset(subtask, List.of());
-        context.sendEventToSourceReader(subtask, new Messages.RollCall());
+        context.sendEventToSourceReader(subtask, new Messages.RollCall(partitionStarts));
     }
 
     /** Only the reader of another source asks for splits. */

@@ -37,8 +37,13 @@ public class FormatsTest {
         check(
                 Formats.ENUMERATOR,
                 2,
-                new Planner.State("s/t", List.of(), List.of(), List.of(), "m"),
+                new Planner.State("s/t", List.of(), List.of(), List.of()).withMark("m"),
                 "00000003732f74" + "00000000" + "00000000" + "00000000" + "000000016d");
+        check(
+                Formats.ENUMERATOR,
+                2,
+                new Planner.State("s/t", List.of(), List.of(), List.of()).withStarts(List.of(0L, 7L)),
+                "00000003732f74" + "00000000".repeat(4) + "0000000000000000" + "0000000000000007");
         check(Formats.WRITER, 1, new Attempt("s/t", 3, null), "00000003732f74" + "0000000000000003");
         check(
                 Formats.WRITER,
