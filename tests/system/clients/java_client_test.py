@@ -58,6 +58,7 @@ public class Atomic {
     }
 }
 """
+CACHE = "import io.millrace.*; import java.util.*; class Cache { void save(Object cache) {} void run() { EXAMPLE } }"
 
 
 def blocks_of_the_pages(language):
@@ -73,8 +74,9 @@ def setUpModule():
     # Libraries of an older version must not stay on the class path.
     shutil.rmtree(f"{BUILD}/lib", ignore_errors=True)
     maven.build(ROOT / "client/java", BUILD)
-    orders, billing, transaction, _ = blocks_of_the_pages("java")
+    orders, billing, cache, transaction, _ = blocks_of_the_pages("java")
     programs = {"Orders": orders, "Billing": billing, "Atomic": ATOMIC.replace("EXAMPLE", transaction)}
+    programs["Cache"] = CACHE.replace("EXAMPLE", cache)
     for name, text in programs.items():
         Path(BUILD, f"{name}.java").write_text(text)
     sources = [*glob.glob(f"{ROOT}/tests/system/clients/java_client/*.java"), *(f"{BUILD}/{n}.java" for n in programs)]
@@ -356,7 +358,16 @@ class StandaloneTest(SecureCase):
 
     def test_groups(self):
         self.run_cases(
-            "sharing", "processing", "checkpoints", "slowHalf", "merges", "bounds", "losses", "names", kind="group"
+            "sharing",
+            "processing",
+            "checkpoints",
+            "slowHalf",
+            "merges",
+            "bounds",
+            "losses",
+            "names",
+            "moves",
+            kind="group",
         )
 
     @tiers.second

@@ -15,6 +15,7 @@ import io.millrace.GroupConfig;
 import io.millrace.GroupName;
 import io.millrace.GroupReader;
 import io.millrace.Groups;
+import io.millrace.KeyRange;
 import io.millrace.MillraceClient;
 import io.millrace.MillraceException.Code;
 import io.millrace.Position;
@@ -30,6 +31,8 @@ import java.time.Instant;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.Comparator;
+import java.util.HashMap;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Random;
@@ -42,6 +45,7 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Predicate;
 import java.util.function.Supplier;
 import java.util.stream.IntStream;
+import java.util.stream.Stream;
 
 /** Cases of reader groups that judge themselves. Each has a scope of its own. */
 final class GroupCases {
@@ -161,6 +165,98 @@ final class GroupCases {
                 CompletableFuture.supplyAsync(() -> groups.checkpoint(group, name, Driver.PATIENCE));
         equal(List.of(), readUntil(texts -> taken.isDone(), readers));
         return taken.join();
+    }
+
+    /** Keeps the segments that the notices give its reader, and judges each notice and event. */
+    private final class Holder {
+        final Map<SegmentId, KeyRange> held = new HashMap<>();
+        final Set<SegmentId> unflushed = new HashSet<>();
+        final GroupReader reader;
+        boolean isDead;
+        int lost;
+        int failures;
+
+        Holder(String name, Map<SegmentId, Holder> owners) {
+            reader = groups.join(
+                    group,
+                    new GroupReader.Options()
+                            .name(name)
+                            .onAssigned(keys -> {
+                                Holder before = owners.put(keys.segment(), this);
+                                check(before == null || before.isDead, "two readers have " + keys);
+                                check(held.put(keys.segment(), keys.range()) == null, "twice assigned: " + keys);
+                            })
+                            .flush(unflushed::clear)
+                            .onRevoked(keys -> {
+                                if (failures-- > 0) throw new IllegalStateException("not now");
+                                check(held.remove(keys.segment()) != null, "never assigned: " + keys);
+                                check(!unflushed.remove(keys.segment()) || keys.isLost(), "not flushed: " + keys);
+                                owners.remove(keys.segment(), this);
+                                if (keys.isLost()) ++lost;
+                            })
+                            .onRejoin(() -> check(lost > 0, "the loss comes first")));
+        }
+
+        double width() {
+            return held.values().stream()
+                    .mapToDouble(keys -> keys.high() - keys.low())
+                    .sum();
+        }
+
+        int step() {
+            Event event = reader.next(BRIEFLY);
+            if (event == null) return 0;
+            check(held.containsKey(event.segment()), "an event before its notice");
+            unflushed.add(event.segment());
+            return 1;
+        }
+    }
+
+    /** Writes events, and reads until the holders have those, and so many segments each. */
+    private void settle(List<Integer> counts, Holder... holders) {
+        int[] unread = {write(stream).size()};
+        await("the shares " + counts, () -> {
+            for (Holder one : holders) unread[0] -= one.step();
+            return unread[0] <= 0
+                    && Stream.of(holders)
+                            .map(one -> one.held.size())
+                            .sorted()
+                            .toList()
+                            .equals(counts)
+                    && Stream.of(holders).mapToDouble(Holder::width).sum() == 1;
+        });
+    }
+
+    void moves() {
+        groups.create(group, GroupConfig.of(stream));
+        Map<SegmentId, Holder> owners = new HashMap<>();
+        Holder a = new Holder("a", owners);
+        settle(List.of(1), a);
+        a.failures = 1;
+        rescale(stream, 4);
+        try {
+            settle(List.of(4), a);
+            throw new AssertionError("the callback's exception is lost");
+        } catch (IllegalStateException thrown) {
+            settle(List.of(4), a);
+        }
+        Holder b = new Holder("b", owners);
+        settle(List.of(2, 2), a, b);
+        rescale(stream, 2);
+        settle(List.of(1, 1), a, b);
+        equal(0, a.lost + b.lost);
+
+        b.isDead = true;
+        groups.removeReader(group, "b");
+        await("the loss", () -> a.step() + b.step() >= 0 && b.lost == 1);
+        b.isDead = false;
+        settle(List.of(1, 1), a, b);
+        for (Holder one : List.of(a, b)) {
+            one.reader.commit();
+            one.reader.close();
+        }
+        equal(Map.of(), owners);
+        equal(1, a.lost + b.lost);
     }
 
     void sharing() {

@@ -7,6 +7,7 @@ import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.Deque;
 import java.util.HashSet;
+import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.NavigableSet;
@@ -39,6 +40,8 @@ final class GroupInbox {
 
     record Settle() implements Chore {}
 
+    record Move(Lane lane, boolean leaves) implements Chore {}
+
     record Rejoin(long losses) implements Chore {}
 
     /** Two checkpoints may have the same name, so the inbox compares these by identity. */
@@ -54,13 +57,18 @@ final class GroupInbox {
     /** One segment, from its acquisition until the reader gives it up. */
     private static final class Lane {
         final GroupSegment segment;
+        final GroupUpdate.Range range;
         final SegmentFetcher fetcher;
         Phase phase = Phase.READING;
+        /** The application has heard that it has the segment, and not yet that it leaves. */
+        boolean announced;
+
         long returned;
         long finished;
         List<Successor> successors = List.of();
 
-        Lane(GroupSegment segment, SegmentFetcher fetcher, long offset) {
+        Lane(GroupSegment segment, GroupUpdate.Range range, SegmentFetcher fetcher, long offset) {
+            this.range = range;
             this.segment = segment;
             this.fetcher = fetcher;
             returned = offset;
@@ -86,13 +94,20 @@ final class GroupInbox {
     private final Deque<Arrival> arrivals = new ArrayDeque<>();
 
     private final Set<Lane> unsettled = new HashSet<>();
+    /** The lanes whose arrival the application has yet to hear of. */
+    private final Set<Lane> arriving = new LinkedHashSet<>();
+    /** The announced lanes that return no more events. */
+    private final Set<Lane> leaving = new LinkedHashSet<>();
+
+    private boolean announcesMoves;
+    private boolean mayHaveMoves;
+    private @Nullable Move move;
+    /** The client's thread reads this without the lock. */
+    private volatile NavigableSet<String> startNotes = new TreeSet<>();
     /** The arrival whose events poll() is returning. */
     private @Nullable Arrival current;
     /** The lane of the event that the application may still be working on, and that event's offset. */
     private @Nullable Lane inHand;
-
-    /** The client's thread reads this without the lock. */
-    volatile NavigableSet<String> startNotes = new TreeSet<>();
 
     private long inHandOffset;
     private boolean mustSettle;
@@ -119,26 +134,79 @@ final class GroupInbox {
     }
 
     /** Starts and stops fetching so that the lanes match {@code held}. */
-    synchronized void assign(Map<GroupSegment, Long> held, Map<GroupSegment, Long> ends) {
-        halt(
-                lanes.values().stream()
-                        .filter(lane -> !held.containsKey(lane.segment))
-                        .toList(),
-                Phase.DROPPED);
-        lanes.keySet().retainAll(held.keySet());
+    synchronized void assign(Map<GroupSegment, Long> held, GroupState state) {
+        keepOnly(held.keySet());
+        startNotes = PartitionStarts.notesOf(state);
         List<Lane> added = new ArrayList<>();
         held.forEach((segment, offset) -> {
             if (lanes.containsKey(segment)) return;
             long begin = Math.max(0, offset);
-            SegmentSpan span =
-                    new SegmentSpan(segment.id(), begin, Math.max(begin, ends.getOrDefault(segment, SegmentSpan.OPEN)));
-            SegmentFetcher fetcher = new SegmentFetcher(core, stores, connected, segment.stream(), span, () -> starts(segment));
+            SegmentSpan span = new SegmentSpan(
+                    segment.id(), begin, Math.max(begin, state.ends.getOrDefault(segment, SegmentSpan.OPEN)));
+            SegmentFetcher fetcher = new SegmentFetcher(
+                    core,
+                    stores,
+                    connected,
+                    segment.stream(),
+                    span,
+                    () -> PartitionStarts.noted(startNotes, segment.stream()));
             // Pravega's reader stores -1 for a segment that it has read to the end.
             if (offset < 0) fetcher.skipToEnd();
-            added.add(new Lane(segment, fetcher, offset));
+            added.add(new Lane(segment, state.rangeOf(segment), fetcher, offset));
         });
         added.forEach(lane -> lanes.put(lane.segment, lane));
         added.forEach(this::fetch);
+        if (!announcesMoves || added.isEmpty()) return;
+        arriving.addAll(added);
+        noteMoves();
+    }
+
+    /** Drops all other lanes. */
+    synchronized void keepOnly(Set<GroupSegment> held) {
+        List<Lane> dropped = lanes.values().stream()
+                .filter(lane -> !held.contains(lane.segment))
+                .toList();
+        halt(dropped, Phase.DROPPED);
+        lanes.keySet().retainAll(held);
+    }
+
+    /** Makes poll() return a {@link Move} for each segment that arrives or leaves. */
+    synchronized void announceMoves() {
+        announcesMoves = true;
+        lanes.values().stream().filter(lane -> lane.phase == Phase.READING).forEach(arriving::add);
+        noteMoves();
+    }
+
+    /** Returns the same move until it is done. Segments leave before others arrive. */
+    synchronized @Nullable Move nextMove() {
+        if (move != null || !mayHaveMoves) return move;
+        for (Lane lane : leaving) {
+            if (lane.phase == Phase.DROPPED || !unsettled.contains(lane)) return move = new Move(lane, true);
+        }
+        if (arriving.isEmpty()) {
+            mayHaveMoves = false;
+            return null;
+        }
+        Lane lane = arriving.iterator().next();
+        arriving.remove(lane);
+        lane.announced = true;
+        return move = new Move(lane, false);
+    }
+
+    synchronized void done(Move chore) {
+        move = null;
+        if (!chore.leaves) return;
+        leaving.remove(chore.lane);
+        chore.lane.announced = false;
+        progressed.run();
+    }
+
+    synchronized SegmentKeys keysOf(Move chore) {
+        Lane lane = chore.lane;
+        KeyRange range =
+                lane.range.equals(GroupUpdate.Range.UNKNOWN) ? null : new KeyRange(lane.range.low(), lane.range.high());
+        return new SegmentKeys(
+                lane.segment.stream(), lane.segment.id(), range, chore.leaves && lane.phase == Phase.DROPPED);
     }
 
     /** Stops returning the events of all but {@code count} segments. */
@@ -173,7 +241,7 @@ final class GroupInbox {
     synchronized Progress progress() {
         Progress progress = new Progress(finished(), new ArrayList<>(), new TreeMap<>(), atCheckpoint);
         for (Lane lane : lanes.values()) {
-            if (unsettled.contains(lane)) continue;
+            if (unsettled.contains(lane) || lane.announced) continue;
             if (lane.phase == Phase.RELEASING) progress.released.add(lane.segment);
             if (lane.phase == Phase.DRAINED) progress.drained.put(lane.segment, lane.successors);
         }
@@ -189,7 +257,7 @@ final class GroupInbox {
 
     synchronized void reportLoss() {
         announce(null);
-        assign(Map.of(), Map.of());
+        keepOnly(Set.of());
         atEnd = false;
         failing = null;
         spoiled = false;
@@ -217,7 +285,7 @@ final class GroupInbox {
     }
 
     synchronized void close() {
-        assign(Map.of(), Map.of());
+        keepOnly(Set.of());
         core.loop.execute(stores.links::close);
     }
 
@@ -253,6 +321,7 @@ final class GroupInbox {
         unsettled.clear();
         inHand = null;
         mustSettle = false;
+        mayHaveMoves |= !leaving.isEmpty();
         progressed.run();
     }
 
@@ -305,6 +374,7 @@ final class GroupInbox {
     }
 
     private @Nullable Object take(long now) {
+        if (nextMove() != null) return move;
         if (failed != null) throw failed.withEffect(false);
         if (hasUnreportedLoss()) return new Rejoin(losses);
         if (spoiled) return null;
@@ -325,6 +395,7 @@ final class GroupInbox {
             // The successors wait until the application has finished this segment's events.
             lane.phase = Phase.DRAINED;
             lane.successors = end.successors();
+            if (lane.announced) leaving.add(lane);
             mustSettle = true;
             return new Settle();
         }
@@ -370,7 +441,10 @@ final class GroupInbox {
             if (lane.phase == Phase.READING) ++abandonedReads;
             lane.phase = phase;
             lane.fetcher.stopped = true;
+            arriving.remove(lane);
+            if (lane.announced) leaving.add(lane);
         }
+        if (!leaving.isEmpty()) noteMoves();
         arrivals.removeIf(arrival -> arrival.lane.phase != Phase.READING);
         if (current != null && current.lane.phase != Phase.READING) current = null;
         if (abandonedReads < SegmentReader.ABANDONED_READS_MAX) return;
@@ -378,8 +452,9 @@ final class GroupInbox {
         core.loop.execute(() -> stores.links.shutAll(link -> link.error("lost a connection that the client retired")));
     }
 
-    private List<Long> starts(GroupSegment segment) {
-        return PartitionStarts.noted(startNotes, segment.stream());
+    private void noteMoves() {
+        mayHaveMoves = true;
+        notifyAll();
     }
 
     private void fetch(Lane lane) {

@@ -333,8 +333,7 @@ final class GroupMember implements Core.Drain {
         boolean mayAcquire = !leaves && (bookmark == null || bookmark.advance(state, replica.revision()));
         namesakeHeartbeats.clear();
         // The checkpoint comes last, because its offsets must cover a segment that the previous record acquired.
-        inbox.startNotes = PartitionStarts.notesOf(state);
-        inbox.assign(state.assigned.get(name), state.ends);
+        inbox.assign(state.assigned.get(name), state);
         inbox.announce(state.waitingFor(name).stream().findFirst().orElse(null));
         if (now >= settleAt) {
             inbox.requestSettle();

@@ -5,6 +5,7 @@ import io.millrace.MillraceException.Code;
 import java.time.Duration;
 import java.util.List;
 import java.util.Objects;
+import java.util.Set;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.ReentrantLock;
@@ -36,6 +37,8 @@ public final class GroupReader implements AutoCloseable {
         private Runnable flush = () -> {};
         private Consumer<String> onCheckpoint = checkpoint -> {};
         private Runnable onRejoin = () -> {};
+        private @Nullable Consumer<SegmentKeys> onAssigned;
+        private @Nullable Consumer<SegmentKeys> onRevoked;
         private @Nullable Supplier<List<Transaction>> output;
 
         /** Starts with the defaults. */
@@ -78,6 +81,21 @@ public final class GroupReader implements AutoCloseable {
             return this;
         }
 
+        /** Runs before the first event of each segment that the reader gets. */
+        public Options onAssigned(Consumer<SegmentKeys> action) {
+            onAssigned = Objects.requireNonNull(action);
+            return this;
+        }
+
+        /**
+         * Runs once for each {@link #onAssigned}: when the segment's events are flushed, and before it moves to another
+         * reader or gives way to its successors. After a loss it runs before {@link #flush} and {@link #onRejoin}.
+         */
+        public Options onRevoked(Consumer<SegmentKeys> action) {
+            onRevoked = Objects.requireNonNull(action);
+            return this;
+        }
+
         /**
          * Gives the reader a bookmark, so that the group processes each event exactly once. All its readers need one.
          *
@@ -104,6 +122,8 @@ public final class GroupReader implements AutoCloseable {
     private final Runnable flush;
     private final Consumer<String> onCheckpoint;
     private final Runnable onRejoin;
+    private final @Nullable Consumer<SegmentKeys> onAssigned;
+    private final @Nullable Consumer<SegmentKeys> onRevoked;
     /** Null without a bookmark. */
     private final @Nullable Supplier<List<Transaction>> output;
 
@@ -117,11 +137,14 @@ public final class GroupReader implements AutoCloseable {
         flush = options.flush;
         onCheckpoint = options.onCheckpoint;
         onRejoin = options.onRejoin;
+        onAssigned = options.onAssigned;
+        onRevoked = options.onRevoked;
         output = options.output;
         String name = options.name == null ? GroupDuties.randomName("reader") : options.name;
         member = GroupMember.join(
                 calls, group, Lease.create(name, options.takeoverMillis), options.storeMillis, output != null);
         inbox = member.inbox;
+        if (onAssigned != null || onRevoked != null) inbox.announceMoves();
     }
 
     /**
@@ -147,6 +170,8 @@ public final class GroupReader implements AutoCloseable {
                     discardOutput();
                     onRejoin.run();
                     inbox.done(rejoined);
+                } else if (next instanceof GroupInbox.Move) {
+                    announceMoves();
                 } else if (next instanceof GroupInbox.Settle) {
                     settle(true);
                 } else if (closing.get()) {
@@ -201,18 +226,41 @@ public final class GroupReader implements AutoCloseable {
         try {
             inbox.takeBackLast();
             discardOutput();
-            if (inbox.failure() != null || output != null) return;
-            if (flushFailed) {
+            if (inbox.failure() != null) return;
+            if (output == null && flushFailed) {
+                announceMoves();
                 flush.run();
-            } else {
+            } else if (output == null) {
                 settle(false);
             }
+            if (onRevoked != null) inbox.shrinkTo(0);
+            announceMoves();
         } finally {
             try {
-                member.leave(core.options.connectTimeout);
+                leave();
             } finally {
                 inUse.unlock();
             }
+        }
+    }
+
+    /** The reader loses the segments whose events are not finished. */
+    private void leave() {
+        try {
+            member.leave(core.options.connectTimeout);
+        } finally {
+            if (onRevoked != null) {
+                inbox.keepOnly(Set.of());
+                announceMoves();
+            }
+        }
+    }
+
+    private void announceMoves() {
+        for (GroupInbox.Move move = inbox.nextMove(); move != null; move = inbox.nextMove()) {
+            Consumer<SegmentKeys> action = move.leaves() ? onRevoked : onAssigned;
+            if (action != null) action.accept(inbox.keysOf(move));
+            inbox.done(move);
         }
     }
 
@@ -234,6 +282,8 @@ public final class GroupReader implements AutoCloseable {
 
     /** {@code mayRejoin}: the caller goes on after a commit that failed, but that may work in a new membership. */
     private void settle(boolean mayRejoin) {
+        // The application must not save the state of a segment that it has lost.
+        announceMoves();
         flushFailed = true;
         flush.run();
         flushFailed = false;
