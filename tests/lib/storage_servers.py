@@ -10,6 +10,7 @@ import ssl
 import subprocess
 import sys
 import threading
+import time
 import urllib.parse
 
 from lib import ROOT
@@ -70,6 +71,7 @@ class S3Server:
 class Handler(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     disable_nagle_algorithm = True
+    connection_state = "new"
 
     def log_message(self, *_):
         pass
@@ -110,9 +112,13 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return
         fields = " ".join(f"{name.lower()}={value}" for name, value in self.headers.items())
         form = body.decode() if "urlencoded" in self.headers.get("content-type", "") else ""
-        fault = self.server.note(f"{self.command} {self.path} {fields} {form}\n")
+        fault = self.server.note(f"{self.command} {self.path} {fields} connection={self.connection_state} {form}\n")
+        self.connection_state = "reused"
         action = fault.get("action")
-        if action == "reply":
+        time.sleep(float(fault.get("delay_s", 0)))
+        if action == "slow-down" and not self.server.admits(fault):
+            self.answer(503, b"<Error><Code>SlowDown</Code></Error>")
+        elif action == "reply":
             headers = [fault["header"].split(": ")] if "header" in fault else []
             self.answer(int(fault["status"]), fault.get("body", "").encode(), headers)
         elif action == "hang":
@@ -169,6 +175,15 @@ class Proxy(http.server.ThreadingHTTPServer):
                     fault["times"] -= 1
                     return fault
         return {}
+
+    def admits(self, fault):
+        """Whether this request is within the rate `per_s` of a fault "slow-down"."""
+        with self.lock:
+            now = time.monotonic()
+            if now < fault.get("next_at", 0):
+                return False
+            fault["next_at"] = now + 1 / float(fault["per_s"])
+            return True
 
     def holds(self, method, path):
         return any(request[:2] == (method, path) for request in self.late)

@@ -197,6 +197,54 @@ TEST_F(S3Faults, SilenceEndsAnAttempt) {
     EXPECT_CODE(kUnavailable, open());
 }
 
+// The limit on silence is two minutes here, so only that of reads can end the stalled attempts.
+TEST_F(S3Faults, AStalledReadIsRepeatedEarly) {
+    ASSERT_OK(run(store(name_of(1), small_)));
+    options_.read_silence = 200ms;
+    ASSERT_OK(reopen());
+    clear_faults();
+    fault("hang", "GET range=", {{"times", "2"}});
+    EXPECT_TRUE(holds(name_of(1), small_));
+    EXPECT_GE(seen("GET", "range="), 3);
+}
+
+TEST_F(S3Faults, AServerThatIsAlwaysSlowGetsEachReadOnce) {
+    options_.read_silence = 200ms;
+    ASSERT_OK(reopen());
+    reply("GET range=", 206, "a", {{"header", "content-range: bytes 0-0/1"}, {"delay_s", "1.5"}});
+    ASSERT_OK(run(storage_->read(name_of(1), 0, 1)));
+    const int before = seen("GET", "range=");
+    EXPECT_GT(before, 1);
+    ASSERT_OK(run(storage_->read(name_of(1), 0, 1)));
+    EXPECT_EQ(seen("GET", "range="), before + 1);
+}
+
+TEST_F(S3Faults, ARetryAfterAServersErrorTakesAnotherConnection) {
+    reply("GET range=", 500, error_body("InternalError"));
+    EXPECT_CODE(kUnavailable, run(storage_->read(name_of(1), 0, 1)));
+    EXPECT_EQ(seen("GET", "range="), options_.attempts);
+    EXPECT_LE(seen("GET", "connection=reused"), 1);
+}
+
+TEST_F(S3Faults, SlowDownSlowsAllRequests) {
+    constexpr int kReaders = 16;
+    constexpr int kReads = 4;
+    options_.attempts = 1000;
+    ASSERT_OK(reopen());
+    ASSERT_OK(run(store(name_of(1), small_)));
+    clear_faults();
+    fault("slow-down", "GET range=", {{"per_s", "20"}});
+    std::vector<std::future<void>> readers;
+    for (int reader = 0; reader < kReaders; ++reader) {
+        readers.push_back(std::async(std::launch::async, [&] {
+            for (int read = 0; read < kReads; ++read) EXPECT_TRUE(holds(name_of(1), small_));
+        }));
+    }
+    readers.clear();
+    EXPECT_GT(seen("GET", "range="), kReaders * kReads);
+    EXPECT_LT(seen("GET", "range="), 2 * kReaders * kReads);
+}
+
 TEST_F(S3Faults, AShutdownEndsCallsThatHang) {
     fault("hang", "");
     auto reading = std::async(std::launch::async, [&] { return run(storage_->read(name_of(1), 0, 1)); });

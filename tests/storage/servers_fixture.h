@@ -56,7 +56,7 @@ protected:
             return found == variables_.end() ? "" : found->second;
         };
         options_.first_pause = std::chrono::milliseconds{2};
-        options_.max_wait = options_.silence_max = std::chrono::minutes{2};
+        options_.max_wait = options_.silence_max = options_.read_silence = std::chrono::minutes{2};
         options_.part_bytes = kTestPartBytes;
         options_.page_keys = 3;
         options_.claim_poll = std::chrono::milliseconds{40};

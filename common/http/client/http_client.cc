@@ -151,6 +151,11 @@ Result<HttpReply> Http::send(const HttpRequest& request) {
     if (handle == nullptr) handle = curl_easy_init();
     MR_CHECK(handle != nullptr);
     Result<HttpReply> reply = perform(handle, request);
+    // The connection may lead to a broken server behind the name, so a retry must not take it again.
+    if (reply && reply->status >= 500) {
+        curl_easy_cleanup(handle);
+        return reply;
+    }
     curl_easy_reset(handle);
     const std::lock_guard lock{mutex_};
     idle_.push_back(handle);

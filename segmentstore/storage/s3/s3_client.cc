@@ -24,6 +24,16 @@ bool is_answer(const Error& error) {
            error.is(ErrorCode::kUnsupported) || error.is(ErrorCode::kClosed);
 }
 
+bool reads_object(const Request& request) {
+    return request.name && (request.method == "GET" || request.method == "HEAD");
+}
+
+// The reply to a HEAD has no body that could name the reason of a 503.
+bool asks_to_slow_down(const Request& request, const web::HttpReply& reply) {
+    return reply.status == 429 ||
+           (reply.status == 503 && (request.method == "HEAD" || Xml{reply.body.view()}.text("Code") == "SlowDown"));
+}
+
 }  // namespace
 
 Result<std::unique_ptr<Client>> Client::make(Clock& clock, Place place, Options options, std::uint64_t seed) {
@@ -61,7 +71,8 @@ Result<web::HttpReply> Client::send(const Request& request) {
     Backoff backoff{options_.first_pause, Backoff::Duration::max()};
     bool renewed = false;
     for (int attempts = 1;; ++attempts) {
-        Result<web::HttpReply> reply = attempt(request, payload_hash);
+        const Result<void> turn = pacer_.wait(last_start);
+        Result<web::HttpReply> reply = turn ? attempt(request, payload_hash, attempts) : turn.error();
         if (reply) return reply;
         const Error& error = reply.error();
         // Unlike is_transient(), this leaves out kClosed, which means here that the storage is closing.
@@ -86,8 +97,15 @@ Result<web::HttpReply> Client::send(const Request& request) {
     }
 }
 
+// If a server is slow for every read, repeating them would only add to its load. So the limit follows the last read.
+std::chrono::milliseconds Client::silence_max(const Request& request, int attempt) const {
+    if (!reads_object(request)) return options_.silence_max;
+    const std::chrono::milliseconds first = std::max(options_.read_silence, 2 * last_read_took_.load());
+    return std::min(options_.silence_max, first * (1 << std::min(attempt - 1, 10)));
+}
+
 // kTimedOut means that the signature's time was wrong.
-Result<web::HttpReply> Client::attempt(const Request& request, const std::string& payload_hash) {
+Result<web::HttpReply> Client::attempt(const Request& request, const std::string& payload_hash, int number) {
     MR_TRY(const Credentials credentials, credentials_.get());
     std::string path = url_.path;
     if (request.name || path.empty())
@@ -100,7 +118,7 @@ Result<web::HttpReply> Client::attempt(const Request& request, const std::string
                           .headers = request.headers,
                           .body = request.body,
                           .reply_bytes_max = std::max(request.reply_bytes_max, kErrorBytesMax),
-                          .silence_max = options_.silence_max};
+                          .silence_max = silence_max(request, number)};
     http.headers["host"] = url_.authority();
     // S3 refuses these headers on reads, and on the parts of an upload.
     const bool begins_object =
@@ -116,8 +134,12 @@ Result<web::HttpReply> Client::attempt(const Request& request, const std::string
     S3Metrics::requests(request.method).add();
     const MonotonicTime began = http_.clock().now();
     Result<web::HttpReply> reply = http_.send(http);
-    metrics_.seconds.observe(std::chrono::duration<double>{http_.clock().now() - began}.count());
+    const auto took = http_.clock().now() - began;
+    metrics_.seconds.observe(std::chrono::duration<double>{took}.count());
     if (!reply) return reply;
+    pacer_.note(began, asks_to_slow_down(request, *reply));
+    if (reads_object(request) && reply->succeeded())
+        last_read_took_ = std::chrono::ceil<std::chrono::milliseconds>(took);
     metrics_.received.add(reply->body.size());
     if (reply->succeeded() && (request.expects.empty() || Xml{reply->body.view()}.root() == request.expects)) {
         metrics_.sent.add(request.body.size());

@@ -12,6 +12,7 @@
 
 #include "common/runtime/random.h"
 #include "segmentstore/storage/s3/credential_source.h"
+#include "segmentstore/storage/s3/request_pacer.h"
 #include "segmentstore/storage/s3/s3_metrics.h"
 #include "segmentstore/storage/s3/s3_options.h"
 #include "segmentstore/storage/s3/s3_place.h"
@@ -52,7 +53,8 @@ private:
     Client(Clock& clock, Place place, Options options, std::uint64_t seed, web::Url url, std::string region,
            std::string ca_bundle, std::string kms_key);
 
-    Result<web::HttpReply> attempt(const Request& request, const std::string& payload_hash);
+    Result<web::HttpReply> attempt(const Request& request, const std::string& payload_hash, int number);
+    std::chrono::milliseconds silence_max(const Request& request, int attempt) const;
     // Adopts the server's time if it is far from ours. Returns the error for that, or nothing.
     std::optional<Error> correct_clock(const web::HttpReply& reply, WallTime signed_at);
     Error explain(const Request& request, const web::HttpReply& reply, const Credentials& credentials) const;
@@ -64,7 +66,9 @@ private:
     const std::string kms_key_;
     web::Http http_;
     CredentialSource credentials_;
+    RequestPacer pacer_{http_};
     S3Metrics metrics_;
+    std::atomic<std::chrono::milliseconds> last_read_took_{};
     std::atomic<std::chrono::milliseconds> clock_offset_{};  // the server's time minus ours
     std::mutex random_mutex_;
     SeededRandom random_;

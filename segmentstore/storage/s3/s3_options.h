@@ -18,6 +18,9 @@ struct Options {
     // No attempt begins later than this after the first. A call also waits at most this long for a free thread.
     std::chrono::milliseconds max_wait{30'000};
     std::chrono::milliseconds silence_max{20'000};
+    // The same limit for the first attempt to read an object. Each further attempt gets twice as long. Amazon advises
+    // 2 seconds, because a new request is likely to take a faster path than a stalled one.
+    std::chrono::milliseconds read_silence{2'000};
     // S3 demands at least 5 MiB for all parts of an upload but the last.
     std::size_t part_bytes = 8 * 1024 * 1024;
     std::size_t page_keys = 1000;

@@ -9,6 +9,11 @@ from lib.harness import SystemTest, wait_for
 from lib.replays import ColdServer
 
 
+def ranges_in(requests: list[str]) -> set[tuple[str, str]]:
+    """The server repeats a read that hangs, and such copies must not count."""
+    return {(line.split()[1], line.partition("range=")[2].split()[0]) for line in list(requests) if "range=" in line}
+
+
 class ReplayTest(SystemTest):
     def setUp(self) -> None:
         super().setUp()
@@ -29,7 +34,7 @@ class ReplayTest(SystemTest):
         with ThreadPoolExecutor(1) as pool:
             done = pool.submit(work)
             try:
-                wait_for(lambda: sum("range=" in line for line in s3.seen) >= requests, "requests at once")
+                wait_for(lambda: len(ranges_in(s3.seen)) >= requests, "requests at once")
             finally:
                 s3.clear()
             return done.result()
@@ -40,6 +45,15 @@ class ReplayTest(SystemTest):
         self.fetches_once(self.cold.group, "--event-loops", "1")
         self.fetches_once(self.cold.pages, "--event-loops", "15")
         self.waits_side_by_side(lambda: self.cold.reader("old"), 24)
+
+    def test_a_stalled_read_is_sent_again(self) -> None:
+        self.cold.fill("old", "segments", 4, 10)
+        self.cold.restart()
+        self.cold.s3.clear()
+        self.cold.s3.reads, self.cold.s3.stall_every = 0, 8
+        self.assertEqual(self.cold.reader("old"), self.cold.events["old"])
+        self.assertGreater(self.cold.s3.take_traffic().stalls, 0)
+        self.assertGreater(self.cold.metric("s3_retries_total"), 0)
 
     def test_a_topic(self) -> None:
         self.cold.fill("old", "partitions", 100, 30)
