@@ -132,7 +132,8 @@ TEST_F(BookieTest, ReusesTheFilesOfALargeLedgerAndCountsThemAsFree) {
     EXPECT_LE(node.disk().used_bytes(), on_disk) << "it has made new files instead of taking its spares";
     ASSERT_EQ(remove(2), "ok");
     world.run_for(70s);
-    EXPECT_LE(node.disk().used_bytes(), options.reserve_bytes + 4 * kMiB);
+    EXPECT_EQ(node.disk().used_bytes(), on_disk) << "its spares must stay for the next burst";
+    EXPECT_GT(bookie->status().free_bytes, free_at_first - 2 * kMiB);
 }
 
 TEST_F(BookieTest, RestartsDoNotPileUpFiles) {

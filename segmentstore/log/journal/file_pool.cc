@@ -19,11 +19,10 @@ constexpr std::uint64_t kLeastReserveFileBytes = 1024 * 1024;
 // More ready files than this would only waste space.
 constexpr std::size_t kReadyMax = 2;
 // Truncation often retires many files at once. The pool keeps those beyond kReadyMax as spares, because filling new
-// files with zeros would double the journal's writes and delay its syncs. It removes the spares when the journal has
-// not needed one for a while, or when the disk has less than kFreeBesideSpares free.
+// files with zeros would double the journal's writes and delay its syncs. The spares stay between bursts, however
+// rare those are. They go when the disk has less than kFreeBesideSpares free, and in each round of erasure.
 constexpr std::uint64_t kSpareBytesMax = 2ull * 1024 * 1024 * 1024;
 constexpr std::uint64_t kFreeBesideSpares = 2 * kSpareBytesMax;
-constexpr std::chrono::seconds kSparesUnusedMax{60};
 // How often the pool checks a full disk for free space.
 constexpr std::chrono::seconds kFullDiskLook{1};
 
@@ -185,7 +184,6 @@ Task<Result<void>> FilePool::prepare_file(bool small) {
 Task<bool> FilePool::prepare_from_spare() {
     if (spares_.empty()) co_return false;
     std::string name = take_spare();
-    spares_used_at_ = runtime_.clock.now();
     if (!co_await recycle_into_ready(name)) {
         co_await remove(name, options_.file_bytes);
         co_return false;
@@ -352,7 +350,6 @@ Task<bool> FilePool::keep_as_spare(std::string& name) {
     const Result<void> renamed = co_await runtime_.disk.rename(path, path + std::string{kUnfinishedSuffix});
     if (renamed) name += kUnfinishedSuffix;
     if (!renamed || stopped_) co_return false;
-    if (spares_.empty()) spares_used_at_ = runtime_.clock.now();
     spares_.push_back(name);
     // The next file needs no new space now.
     prepare_failed_ = false;
@@ -369,7 +366,7 @@ std::string FilePool::take_spare() {
 
 Task<void> FilePool::watch_spares() {
     while (!spares_.empty()) {
-        if (may_keep_spares() && runtime_.clock.now() < spares_used_at_ + kSparesUnusedMax) {
+        if (may_keep_spares()) {
             co_await changed_.wait_until(runtime_.clock, runtime_.clock.now() + kFullDiskLook);
             (void)co_await check_disk();
         } else {

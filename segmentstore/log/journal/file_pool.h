@@ -139,7 +139,6 @@ private:
     std::uint64_t recycled_ = 0;
     // The names of retired files that wait to be recycled.
     std::vector<std::string> spares_;
-    MonotonicTime spares_used_at_;
     bool watching_spares_ = false;
     ReserveFile reserve_;
     bool watching_space_ = false;

@@ -405,17 +405,31 @@ protected:
     }
 };
 
-TEST_F(JournalInBursts, ReusesAllItsFilesAndRemovesThemWhenIdle) {
+TEST_F(JournalInBursts, ReusesAllItsFilesInHourlyBursts) {
     ASSERT_TRUE(open_log().ok());
     burst();
     burst();
     EXPECT_GE(spares(), 4);
     const std::size_t files_before = files().size();
     const std::uint64_t recycled_before = journal->stats().recycled;
-    for (int round = 0; round < 3; ++round) burst();
+    for (int round = 0; round < 3; ++round) {
+        world.run_for(1h);
+        EXPECT_EQ(files().size(), files_before);
+        burst();
+    }
     EXPECT_GE(journal->stats().recycled - recycled_before, 3u * 8);
     EXPECT_EQ(files().size(), files_before);
-    world.run_for(61s);
+}
+
+TEST_F(JournalInBursts, RemovesSparesInTheNextRoundOfErasure) {
+    options.erase_every = 1h;
+    ASSERT_TRUE(open_log().ok());
+    world.run_for(30min);
+    burst();
+    world.run_for(10min);
+    ASSERT_GT(spares(), 0);
+    // This includes the end of the round, whose unfinished new file would count as a spare.
+    world.run_for(80min);
     EXPECT_EQ(spares(), 0);
     EXPECT_LE(files().size(), 3u);
 }
