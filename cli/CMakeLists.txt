@@ -5,7 +5,8 @@
 add_subdirectory(mirror)
 millrace_library(cli
   SOURCES bench/bench.cc bench/bench_end_to_end.cc bench/bench_latency.cc bench/bench_limits.cc
-    bench/bench_null_server.cc bench/bench_read.cc bench/bench_write.cc bench/histogram.cc bench/null_controller.cc
+    bench/bench_null_server.cc bench/bench_read.cc bench/bench_write.cc bench/click_events.cc bench/histogram.cc
+    bench/null_controller.cc
     bench/null_server.cc client_login.cc client_profile.cc command.cc command_tree.cc commands.cc commands/admin.cc
     commands/bench.cc commands/bookmark.cc
     commands/cluster_command.cc commands/completion_command.cc commands/flink_command.cc

@@ -56,17 +56,10 @@ void BenchTimer::stop(BenchReport& report) const {
     report.client_cpu_seconds = sample_process().cpu_seconds.value_or(0) - cpu_seconds_;
 }
 
-std::string make_payload(std::size_t size) {
-    std::string payload(size, 'a');
-    for (std::size_t i = 0; i < size; ++i) payload[i] = static_cast<char>('a' + i % 26);
-    return payload;
-}
-
 BenchLoad make_load(const BenchArguments& arguments) {
-    BenchLoad load;
+    BenchLoad load{{}, ClickEvents{arguments.size, arguments.events}};
     load.keys.reserve(arguments.keys);
     for (std::uint32_t i = 0; i < arguments.keys; ++i) load.keys.push_back("key-" + std::to_string(i));
-    load.payload = make_payload(arguments.size);
     return load;
 }
 

@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "cli/bench/click_events.h"
 #include "cli/bench/histogram.h"
 #include "cli/command.h"
 
@@ -49,13 +50,12 @@ int bench_blocking_latency(const CommandLine& line, const BenchArguments& argume
 int bench_limits(const CommandLine& line, const std::string& directory, bool latency_only);
 int bench_null_server(const CommandLine& line, const NullServerArguments& arguments);
 
-// Routing keys and the payload, generated before timing starts.
+// Routing keys and events, generated before timing starts.
 struct BenchLoad {
     std::vector<std::string> keys;  // empty: write without a key
-    std::string payload;
+    ClickEvents events;
 };
 BenchLoad make_load(const BenchArguments& arguments);
-std::string make_payload(std::size_t size);
 
 struct BenchReport {
     std::uint64_t events = 0;

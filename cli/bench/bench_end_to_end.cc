@@ -55,8 +55,8 @@ Result<void> measure_end_to_end(const BenchArguments& arguments, const BenchLoad
     for (std::uint64_t i = 0; i < arguments.events; ++i) {
         const std::int64_t from = now_ns();
         auto done = [&acknowledgement](const Result<void>& result) { acknowledgement.set(result); };
-        MR_TRY_VOID(load.keys.empty() ? writer.write_unkeyed(load.payload, std::move(done))
-                                      : writer.write(load.keys[i % load.keys.size()], load.payload, std::move(done)));
+        MR_TRY_VOID(load.keys.empty() ? writer.write_unkeyed(load.events[i], std::move(done))
+                                      : writer.write(load.keys[i % load.keys.size()], load.events[i], std::move(done)));
         const auto next = reader->next(kEventMax);
         const std::int64_t read_at = now_ns();
         // Wait even if the read failed, because the callback refers to this frame.

@@ -2,6 +2,7 @@
 //
 // millrace bench latency: measures the latency of one event when no other is in flight.
 #include <algorithm>
+#include <atomic>
 #include <condition_variable>
 #include <mutex>
 #include <optional>
@@ -64,10 +65,11 @@ public:
     }
 
 private:
-    Result<void> write(std::size_t writer, std::uint64_t event, EventWriter::Acknowledged acknowledged) {
+    Result<void> write(std::size_t writer, std::uint64_t key, EventWriter::Acknowledged acknowledged) {
+        const std::string_view event = load_.events[written_++];
         EventWriter& to = *writers_.writers[writer];
-        if (load_.keys.empty()) return to.write_unkeyed(load_.payload, std::move(acknowledged));
-        return to.write(load_.keys[event % load_.keys.size()], load_.payload, std::move(acknowledged));
+        if (load_.keys.empty()) return to.write_unkeyed(event, std::move(acknowledged));
+        return to.write(load_.keys[key % load_.keys.size()], event, std::move(acknowledged));
     }
 
     // The caller has counted the event in sent_.
@@ -115,6 +117,7 @@ private:
     BenchWriters& writers_;
 
     // Shared between this thread and the client's.
+    std::atomic<std::uint64_t> written_ = 0;
     std::mutex mutex_;
     std::condition_variable changed_;
     std::uint64_t sent_ = 0;
@@ -143,8 +146,8 @@ int bench_blocking_latency(const CommandLine& line, const BenchArguments& argume
     if (const int code = open_writers(line, arguments, writers); code != kDone) return code;
     EventWriter& writer = *writers.writers.front();
     const auto write_and_wait = [&](std::uint64_t event) -> Result<void> {
-        if (!load.keys.empty()) return writer.write_and_wait(load.keys[event % load.keys.size()], load.payload);
-        MR_TRY_VOID(writer.write_unkeyed(load.payload, {}));
+        if (!load.keys.empty()) return writer.write_and_wait(load.keys[event % load.keys.size()], load.events[event]);
+        MR_TRY_VOID(writer.write_unkeyed(load.events[event], {}));
         return writer.flush();
     };
     BenchReport report{.events = arguments.events, .bytes = arguments.events * arguments.size};

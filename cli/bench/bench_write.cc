@@ -88,7 +88,7 @@ Result<void> warm_up(std::uint64_t events, std::uint32_t keys, BenchWriters& wri
     return flush_writers(writers);
 }
 
-Result<void> write_load(const BenchArguments& arguments, std::string_view payload, BenchWriters& writers,
+Result<void> write_load(const BenchArguments& arguments, const ClickEvents& events, BenchWriters& writers,
                         WriteLatencies& latencies, std::int64_t begin) {
     const bool paced = arguments.rate > 0;
     const double gap_ns = paced ? 1e9 / arguments.rate : 0;
@@ -107,7 +107,7 @@ Result<void> write_load(const BenchArguments& arguments, std::string_view payloa
                 if (result) latencies.record(from);
             };
         }
-        MR_TRY_VOID(write_event(arguments.keys, writers, i, payload, std::move(acknowledged)));
+        MR_TRY_VOID(write_event(arguments.keys, writers, i, events[i], std::move(acknowledged)));
     }
     return ok();
 }
@@ -127,7 +127,7 @@ int bench_write(const CommandLine& line, const BenchWriteArguments& arguments) {
         if (arguments.rate == 0) return fail_usage(line, Error{ErrorCode::kInvalidArgument, "--every needs a --rate"});
         every_ns = every->count();
     }
-    const std::string payload = make_payload(arguments.size);
+    const ClickEvents events{arguments.size, arguments.events};
     WriteLatencies latencies{line, every_ns};
     BenchWriters writers;
     if (const int code = open_writers(line, arguments, writers); code != kDone) return code;
@@ -136,7 +136,7 @@ int bench_write(const CommandLine& line, const BenchWriteArguments& arguments) {
     BenchReport report{.events = arguments.events, .bytes = arguments.events * arguments.size};
     const BenchTimer timer;
     latencies.begin(timer.begin_ns());
-    if (auto written = write_load(arguments, payload, writers, latencies, timer.begin_ns()); !written)
+    if (auto written = write_load(arguments, events, writers, latencies, timer.begin_ns()); !written)
         return fail(line, written.error());
     if (auto flushed = flush_writers(writers); !flushed) return fail(line, flushed.error());
     timer.stop(report);

@@ -19,7 +19,7 @@ void add_bench_options(CLI::App& command, BenchArguments& arguments, CommandLine
         ->check(CLI::Range(std::uint64_t{1}, std::uint64_t{1} << 40))
         ->type_name("N")
         ->capture_default_str();
-    command.add_option("--size", arguments.size, "Payload size of each event")
+    command.add_option("--size", arguments.size, "Size of each event, a click as JSON with random ids")
         ->check(CLI::Range(std::uint32_t{0}, static_cast<std::uint32_t>(wire::kMaxEventPayload)))
         ->type_name("BYTES")
         ->capture_default_str();

@@ -21,9 +21,11 @@ from figures import BenchParser, Figures
 from process import cpu_seconds, status
 
 from lib.harness import PATIENCE_S, connect
+from lib.sample_events import short_clicks
 
-EVENT = b"x" * 100
 BATCH_EVENTS = 10_000
+EVENTS = short_clicks(BATCH_EVENTS)
+EVENT = EVENTS[0]
 CONNECTIONS = 4
 FOLLOWED_EVENTS = 10
 
@@ -62,8 +64,8 @@ def batches(server, add, arguments):
     for _ in range(2):
         native = measured("bench", "write", server.stream("rate", 1), *size, controller=server.controller)
     add("million e/s, C++ writer", native["events_per_second"] / 1e6)
-    lines = (EVENT + b"\n") * BATCH_EVENTS
-    keyed = b"".join(b'{"key":"k%d","text":"%s"}\n' % (number, EVENT) for number in range(BATCH_EVENTS))
+    lines = b"\n".join([*EVENTS, b""])
+    keyed = b"".join(b'{"key":"k%d","json":%s}\n' % each for each in enumerate(EVENTS))
     for name, body, query, numbered in (
         ("lines", lines, "format=lines", False),
         ("lines with a writer id", lines, "format=lines", True),

@@ -37,6 +37,7 @@ from warming import WARM_EVENTS, add_warmth, warm_up
 
 from lib import maven, namespaces
 from lib.harness import wait_for
+from lib.sample_events import short_clicks
 
 SCENARIO = "B21"
 SCENARIOS = ("defaults", "rate", "read", "transactions", "kill", "idle")
@@ -115,15 +116,16 @@ class Topic:
     def ask(self, command: str, *words: object) -> Result:
         return self.client.ask(command, self.name, *words)
 
-    def kcat(self, seconds: float, size: int) -> Result:
+    def kcat(self, seconds: float) -> Result:
         """The clock stops when kcat ends, which it does after the last acknowledgement."""
         keys, events = 10_000, 0
-        lines = b"".join(b"%d:%s\n" % (key, os.urandom(size // 2).hex().encode()) for key in range(keys))
+        clicks = iter(short_clicks(13 * keys))
+        chunks = [b"".join(b"%d:%s\n" % (key, next(clicks)) for key in range(keys)) for _ in range(13)]
         command = ["kcat", "-P", "-b", self.system.address, "-t", self.name, "-K:"]
         before, begin = sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]), time.monotonic()
         with subprocess.Popen(command, stdin=subprocess.PIPE, pipesize=2**20) as process:
             while process.stdin and time.monotonic() < begin + seconds:
-                process.stdin.write(lines)
+                process.stdin.write(chunks[events // keys % len(chunks)])
                 events += keys
         if process.returncode != 0:
             raise SystemExit(f"kcat could not write to {self.system.name}")
@@ -139,7 +141,7 @@ class Topic:
     def turn(self, load: DefaultLoad, seconds: float) -> Result:
         if load.command == "flood":
             return self.measure("flood", seconds)
-        return self.with_cpu(lambda: self.paced(seconds) if load == STEADY else self.kcat(seconds, load.size))
+        return self.with_cpu(lambda: self.paced(seconds) if load == STEADY else self.kcat(seconds))
 
     def measure(self, command: str, *words: object) -> Result:
         return self.with_cpu(lambda: self.ask(command, *words))

@@ -12,6 +12,7 @@ shows even on a machine with few of them. Eight clients write to 48 partitions o
 
 import collections
 import contextlib
+import itertools
 import os
 import tempfile
 from collections.abc import Iterator
@@ -23,6 +24,7 @@ from figures import BenchParser, Figures, rotated
 from lib.bookies import Ensemble
 from lib.kafka import KAFKA_PORT, kcat
 from lib.nodes import Nodes, ensemble_for
+from lib.sample_events import short_clicks
 from lib.secure import Secrets, SecureNodes
 
 LOOPS = 8
@@ -59,7 +61,8 @@ def produce(nodes: Nodes, events: int, size: int, batch: int) -> None:
         settings += ["security.protocol=sasl_ssl", f"ssl.ca.location={nodes.secrets.pem}", "sasl.mechanism=PLAIN"]
         settings += ["sasl.username=admin", f"sasl.password={nodes.secrets.passwords['admin']}"]
     with tempfile.NamedTemporaryFile(dir=nodes.directory, buffering=0) as lines:
-        lines.write((b"x" * size + b"\n") * (events // CLIENTS))
+        clicks = itertools.cycle(short_clicks())
+        lines.write(b"".join(b"".join(itertools.islice(clicks, size // 100)) + b"\n" for _ in range(events // CLIENTS)))
         words = (f"{nodes.hosts[1]}:{KAFKA_PORT}", "-P", "-t", "topic", *(f"-X{one}" for one in settings))
         with ThreadPoolExecutor(CLIENTS) as pool:
             list(pool.map(lambda _: kcat(*words, "-l", lines.name), range(CLIENTS)))

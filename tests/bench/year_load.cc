@@ -34,11 +34,14 @@ constexpr int kKeptScalesPerDay = 4;
 
 StreamName slow_stream(std::size_t number) { return {"year", "sensor" + std::to_string(number)}; }
 
-std::string small_event(std::int64_t number) {
-    std::string event = std::to_string(number);
-    event.resize(kSmallBytes, ' ');
-    return event;
+// The bytes do not shrink, so compression cannot hide what the storage holds beyond the live data.
+std::string random_event(std::size_t size, std::int64_t number) {
+    ByteBuffer event(size);
+    SeededRandom{static_cast<std::uint64_t>(number)}.fill(event.mutable_view());
+    return std::string{as_text(event.view())};
 }
+
+std::string small_event(std::int64_t number) { return random_event(kSmallBytes, number); }
 
 Task<Result<void>> flush(client::WriterCore& writer) { return writer.flush(writer.staging().begin_flush()); }
 
@@ -88,8 +91,9 @@ Task<Result<void>> YearLoad::set_up(int slow_streams) {
 
 Task<Result<void>> YearLoad::write_window() {
     MR_CO_TRY_VOID(co_await write_slow());
-    const std::string event(kFastBytes, 'f');
-    for (int i = 0; i < kFastEvents; ++i) MR_CO_TRY_VOID(fast_->write((i + 0.5) / kFastEvents, event, {}));
+    for (int i = 0; i < kFastEvents; ++i)
+        MR_CO_TRY_VOID(
+            fast_->write((i + 0.5) / kFastEvents, random_event(kFastBytes, slow_events_ * kFastEvents + i), {}));
     MR_CO_TRY_VOID(co_await flush(*fast_));
     MR_CO_TRY_VOID(co_await fast_->note_time(client_.runtime.clock.wall_now().time_since_epoch().count()));
     for (int i = 0; i < kShortLivedWriters; ++i) MR_CO_TRY_VOID(co_await write_once(kJobs));

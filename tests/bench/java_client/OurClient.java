@@ -33,7 +33,6 @@ import java.util.function.Consumer;
  * </pre>
  */
 public final class OurClient implements Destination {
-    private static final byte[] EVENT = new byte[100];
     private static final BufferedReader INPUT =
             new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
 
@@ -49,6 +48,7 @@ public final class OurClient implements Destination {
     }
 
     public static void main(String[] arguments) throws Exception {
+        Clicks.next();
         Map<String, OurClient> clients = new HashMap<>();
         for (String line = INPUT.readLine(); line != null; line = INPUT.readLine()) {
             String[] words = line.split(" ");
@@ -121,9 +121,9 @@ public final class OurClient implements Destination {
         EventWriter.Callback count = failure -> open.countDown();
         for (int i = 0; i < events; ++i) {
             if (keys == 0) {
-                writer.write(EVENT, count);
+                writer.write(Clicks.next(), count);
             } else {
-                writer.write(Integer.toString(random.nextInt(keys)), EVENT, count);
+                writer.write(Integer.toString(random.nextInt(keys)), Clicks.next(), count);
             }
         }
         writer.flush().join();
@@ -135,7 +135,9 @@ public final class OurClient implements Destination {
         CountDownLatch open = new CountDownLatch(events);
         BiConsumer<Void, Throwable> count = (nothing, failure) -> open.countDown();
         for (int i = 0; i < events; ++i) {
-            (keys == 0 ? writer.write(EVENT) : writer.write(Integer.toString(random.nextInt(keys)), EVENT))
+            (keys == 0
+                            ? writer.write(Clicks.next())
+                            : writer.write(Integer.toString(random.nextInt(keys)), Clicks.next()))
                     .whenComplete(count);
         }
         writer.flush().join();

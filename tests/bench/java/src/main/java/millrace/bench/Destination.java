@@ -10,7 +10,7 @@ interface Destination {
 
     /** Returns the bytes of the next event. The caller must not change them. */
     default byte[] body() {
-        return new byte[100];
+        return Clicks.next();
     }
 
     /** Sends all events that the writer still holds. */

@@ -27,19 +27,21 @@ import org.apache.kafka.common.serialization.StringSerializer;
  * Records have random keys, and values of JSON that lz4 shrinks to about half.
  */
 final class KafkaLoads extends KafkaTopic {
-    private static final int BODIES = 8192;
+    /** The store compresses pieces of 1 MiB, in which few values must repeat. */
+    private static final int POOL_BYTES_MAX = 16_000_000;
     /** The load reads the clock once for this many records. */
     private static final int RUN = 256;
     private static final Callback CHECK = (position, failure) -> exitIfFailed(failure);
 
     private final SplittableRandom random = new SplittableRandom(1);
-    private final byte[][] bodies = new byte[BODIES][];
+    private final byte[][] bodies;
     private final List<KafkaProducer<String, byte[]>> transactional = new ArrayList<>();
     private int next = 0;
 
     KafkaLoads(String topic, int partitions, int bytes, Map<String, Object> settings)
             throws ExecutionException, InterruptedException {
         super(topic, partitions, false, settings);
+        bodies = new byte[Integer.highestOneBit(POOL_BYTES_MAX / bytes)][];
         Arrays.setAll(bodies, unused -> json(bytes));
     }
 
@@ -54,7 +56,7 @@ final class KafkaLoads extends KafkaTopic {
 
     @Override
     public byte[] body() {
-        return bodies[next++ & (BODIES - 1)];
+        return bodies[next++ & (bodies.length - 1)];
     }
 
     /** Writes as fast as it can until the time is up or all records are sent. The clock stops at the last acknowledgement. */

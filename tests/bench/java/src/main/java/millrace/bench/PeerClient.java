@@ -40,7 +40,6 @@ import java.util.function.Consumer;
 public final class PeerClient {
     /** The same share as in `millrace bench write`. Reading the clock for every event would slow the client. */
     private static final int TIMED_ONE_IN = 64;
-    private static final byte[] EVENT = new byte[Main.EVENT_BYTES];
 
     private final Map<String, Destination> destinations = new HashMap<>();
     private final SplittableRandom random = new SplittableRandom(1);
@@ -48,6 +47,7 @@ public final class PeerClient {
     private PeerClient() {}
 
     public static void main(String[] arguments) {
+        Clicks.next();
         PeerClient client = new PeerClient();
         try (BufferedReader input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8))) {
             for (String line = input.readLine(); line != null; line = input.readLine()) {
@@ -112,7 +112,7 @@ public final class PeerClient {
         long begin = System.nanoTime();
         for (int i = 0; i < events; ++i) {
             String key = keys == 0 ? null : Integer.toString(random.nextInt(keys));
-            destination.write(key, EVENT, i % TIMED_ONE_IN == 0 ? timer(latencies).andThen(count) : count);
+            destination.write(key, Clicks.next(), i % TIMED_ONE_IN == 0 ? timer(latencies).andThen(count) : count);
         }
         destination.flush();
         open.await();
@@ -135,7 +135,7 @@ public final class PeerClient {
         for (int i = 0; i < events; ++i) {
             CompletableFuture<Throwable> done = new CompletableFuture<>();
             long sent = System.nanoTime();
-            destination.write(null, EVENT, done::complete);
+            destination.write(null, Clicks.next(), done::complete);
             exitIfFailed(done.join());
             latencies.add(System.nanoTime() - sent);
         }
