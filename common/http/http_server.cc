@@ -12,11 +12,13 @@
 #include <boost/beast/http/status.hpp>
 #include <boost/beast/http/verb.hpp>
 
+#include "common/http/content_coding.h"
 #include "common/http/http_metrics.h"
 #include "common/http/incoming.h"
 #include "common/http/outlet.h"
 #include "common/http/upload.h"
 #include "common/runtime/gate.h"
+#include "common/runtime/permits.h"
 #include "common/runtime/time_slices.h"
 #include "common/telemetry/log.h"
 #include "common/telemetry/stray_clients.h"
@@ -33,6 +35,8 @@ constexpr auto kAcceptPause = 50ms;
 constexpr int kPatience = 6;
 // A refused request has ended when nothing has arrived for this long.
 constexpr auto kLingerPause = 2s;
+// Compressing less takes the loop no longer than the way to another thread and back.
+constexpr std::size_t kCompressedOnLoopBytesMax = 16 * 1024;
 
 HttpResponse refusal(http::status status, std::string_view why) {
     return HttpResponse{static_cast<int>(status), "text/plain; charset=utf-8", std::string{why} + "\n"};
@@ -230,6 +234,7 @@ private:
             // Some clients pass on nothing of a reply without chunks until their buffer is full.
             in_chunks = response.stream && is_modern;
             if (in_chunks) response.headers.emplace_back("Transfer-Encoding", "chunked");
+            co_await compress(place, in, response);
             if (!co_await send(place, *reply)) continue;
             if (!reply->whole && !response.stream) co_await linger(place);
             if (!reply->head_only) fill = std::move(response.stream);
@@ -240,6 +245,30 @@ private:
         StreamOutlet outlet{runtime_, stream, patience, in_chunks};
         co_await outlet.run(fill);
         metrics_.streams.add(-1);
+    }
+
+    // The length of a compressed reply can betray a secret that stands beside an attacker's text. Services hand out
+    // secrets only in replies to POST, so only those to GET are compressed. A stream stays plain, because its
+    // compressor would take memory for as long as its client stays.
+    Task<void> compress(Seat place, const Incoming& in, HttpResponse& response) {
+        if (response.status != 200 || response.stream) co_return;
+        const http::verb method = in.parser.get().method();
+        if (method != http::verb::get && method != http::verb::head) co_return;
+        if (!is_worth_compressing(response.content_type, response.body.size())) co_return;
+        response.headers.emplace_back("Vary", "Accept-Encoding");
+        const std::string_view coding = preferred_coding(in.headers()["accept-encoding"]);
+        if (coding.empty()) co_return;
+        response.headers.emplace_back("Content-Encoding", coding);
+        if (response.body.size() <= kCompressedOnLoopBytesMax) co_return compress_in_place(response.body, coding);
+        // Either its account or its place bounds the memory of a reply that waits here.
+        if (!response.account) step_back(place);
+        place->answering = true;
+        const Permits::Permit turn = co_await compressors_.take();
+        co_await run_blocking(runtime_.blocking, [&body = response.body, coding] {
+            compress_in_place(body, coding);
+            return true;
+        });
+        place->answering = false;
     }
 
     Task<bool> send(Seat place, const Reply& reply) {
@@ -409,6 +438,7 @@ private:
     std::list<Place> aside_;
     std::size_t kept_ = 0;
     std::size_t lingering_ = 0;
+    Permits compressors_{2};
     Signal changed_;  // notified when a connection or an answer ends, or closing begins
     Gate gate_;
 };

@@ -20,6 +20,7 @@ from lib.harness import PATIENCE_S, SystemTest, connect, run
 from lib.http_events import Stream
 from lib.pages import blocks_of
 from lib.rest_client import Rest
+from lib.sample_events import short_clicks
 from lib.schemas import body_of, record
 
 MIB = 1 << 20
@@ -64,6 +65,36 @@ class ClientsCase(SystemTest):
     def answers(self, reply, status, words=""):
         self.assertEqual(reply[0], status, reply)
         self.assertIn(words, reply[1])
+
+
+class CompressedReplyTest(ClientsCase):
+    def test_replies_heed_accept_encoding(self):
+        self.start()
+        self.answers(self.post(b"\n".join(short_clicks(3000))), 200)
+        for path in (
+            f"{self.stream.path}/page?limit=3000",
+            f"{self.stream.path}/page?limit=20",
+            "/api/v1/openapi.yaml",
+        ):
+            plain, url = self.rest.send("GET", path), f"http://{self.running.http}{path}"
+            self.assertEqual((plain.headers["Content-Encoding"], plain.headers["Vary"]), (None, "Accept-Encoding"))
+            for accepted, coding, expand in (
+                ("gzip, zstd", "zstd", lambda body: zstd(body, "-d")),
+                ("zstd;q=0.5, gzip", "gzip", gzip.decompress),
+            ):
+                reply = self.rest.send("GET", path, headers={"Accept-Encoding": accepted})
+                self.assertEqual((reply.headers["Content-Encoding"], expand(reply.body)), (coding, plain.body))
+                self.assertLess(len(reply.body), len(plain.body) / 3)
+            self.assertEqual(subprocess.check_output(["curl", "-sf", "--compressed", url]), plain.body)
+            # The second reply comes on a kept connection.
+            with requests.Session() as session:
+                for reply in (session.get(url, timeout=PATIENCE_S) for _ in range(2)):
+                    self.assertEqual((bool(reply.headers["Content-Encoding"]), reply.content), (True, plain.body))
+        metrics = requests.get(f"http://{self.running.http}/metrics", timeout=PATIENCE_S)
+        self.assertEqual((bool(metrics.headers["Content-Encoding"]), metrics.text[:6]), (True, "# HELP"))
+        for method, route in (("POST", "writers"), ("GET", "page?limit=1"), ("GET", "follow?from=head")):
+            with requests.request(method, f"{self.url}/{route}", stream=True, timeout=PATIENCE_S) as reply:
+                self.assertEqual((reply.ok, reply.headers.get("Content-Encoding")), (True, None), route)
 
 
 class FormTest(ClientsCase):
