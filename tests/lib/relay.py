@@ -13,9 +13,10 @@ class Relay(socketserver.ThreadingTCPServer):
 
     daemon_threads = True
 
-    def __init__(self, port: int) -> None:
-        super().__init__(("127.0.0.1", 0), socketserver.BaseRequestHandler)
-        self.port, self.address = port, f"127.0.0.1:{self.server_address[1]}"
+    def __init__(self, port: int, listen: tuple[str, int] = ("127.0.0.1", 0)) -> None:
+        super().__init__(listen, socketserver.BaseRequestHandler)
+        self.port, self.address = port, f"{listen[0]}:{self.server_address[1]}"
+        self.request_bytes = self.reply_bytes = 0
         self.clients: set[socket.socket] = set()
         # Once this holds for a piece of a reply, that connection passes no more replies.
         self.loses: Callable[[bytes], bool] = lambda _: False
@@ -35,6 +36,10 @@ class Relay(socketserver.ThreadingTCPServer):
         with contextlib.suppress(OSError):
             target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             while data := source.recv(65536):
+                if are_replies:
+                    self.reply_bytes += len(data)
+                else:
+                    self.request_bytes += len(data)
                 if not (is_mute := is_mute or (are_replies and self.loses(data))):
                     target.sendall(data)
         with contextlib.suppress(OSError):

@@ -31,7 +31,9 @@ from lib.history import HistoryFile, judge
 from lib.kafka import installed, kcat, output_of
 from lib.loads import KEYS, STREAM, Feeder, Reader, add_event, scale
 from lib.nodes import NUMBERS, ClusterCase, needs_zookeeper
+from lib.relay import Relay
 from lib.releases import interface, java_breaks, java_surface
+from lib.sample_events import short_clicks
 from lib.secure import Authority, SecureTest, write_private
 from lib.strange_controllers import HoldsACall, LosesFirstCall, LosesFirstReply
 from local_cluster.maven import libraries
@@ -349,6 +351,12 @@ class StandaloneTest(SecureCase):
         transactions = ("transactions", "concurrentTransactions")
         positions = ("positions", "stalePositions", "partialPosition")
         self.run_cases("administration", *positions, "segmentReader", *transactions, "backPressure")
+
+    @tiers.second
+    def test_compression_with_tokens(self):
+        self.admin += ("compress = true",)
+        self.run_cases("segmentReader", "transactions")
+        self.java.do("group", "sharing")
 
     @tiers.second
     def test_edges(self):
@@ -691,6 +699,25 @@ class NetworkTest(GroupCase):
         self.create_stream(server.controller)
         self.connect(server.controller)
         return server
+
+    def test_compressed_connections(self):
+        port = reserve_port()
+        relay = Relay(port, ("127.0.0.2", port))
+        self.addCleanup(relay.close)
+        server = self.server_behind(port)
+        self.connect(server.controller, "compress = true")
+        events = [event.decode().replace(" ", "_") for event in short_clicks(2000)]
+        self.java.do("write", STREAM, "key", *events)
+        self.assertEqual(self.java.do("read", STREAM, len(events)).split(), events)
+        self.assertLess(max(relay.request_bytes, relay.reply_bytes), 0.6 * 100 * len(events))
+
+    def test_compression_needs_its_library(self):
+        jars = [jar for jar in glob.glob(f"{BUILD}/lib/*") if "zstd" not in jar]
+        with mock.patch(f"{__name__}.CLASSPATH", ":".join([f"{BUILD}/driver", f"{BUILD}/classes", *jars])):
+            self.java = self.driver("bare")
+        self.server_behind(reserve_port())
+        answer = self.java.ask("connect", write_private(self.path("profile"), "compress = true"))
+        self.assertRegex(answer, "^error UNSUPPORTED false .*com.github.luben:zstd-jni")
 
     @tiers.second
     def test_connections_that_break_inside_frames(self):

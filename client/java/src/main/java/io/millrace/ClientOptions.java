@@ -18,6 +18,7 @@ public final class ClientOptions implements Cloneable {
     Duration retryTimeout = Duration.ZERO;
     long writerMemory = 64 << 20;
     long readerMemory = 16 << 20;
+    boolean compress;
     boolean tls;
     boolean allowPlaintext;
     Names.Lookup lookup = InetAddress::getAllByName;
@@ -106,6 +107,15 @@ public final class ClientOptions implements Cloneable {
     /** Limits each reader's read-ahead: 1 MiB to 1 GiB, 16 MiB by default. Each segment gets at least 4 KiB. */
     public ClientOptions readerMemory(long bytes) {
         readerMemory = memory("readerMemory", bytes, 1);
+        return this;
+    }
+
+    /**
+     * Compresses events with zstd on their way to and from the servers; off by default. The application must then
+     * depend on {@code com.github.luben:zstd-jni}. A connection to a server that cannot compress stays plain.
+     */
+    public ClientOptions compress(boolean on) {
+        compress = on;
         return this;
     }
 

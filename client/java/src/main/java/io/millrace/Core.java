@@ -69,6 +69,7 @@ final class Core {
             if (Login.hasSecret(options) && !options.maySendSecrets(controller)) throw Login.exposed(controller);
         }
         Libraries.prepare();
+        if (options.compress) Libraries.prepareCompression();
         this.options = options;
         tls = new Tls(options);
         loop = new Loop();

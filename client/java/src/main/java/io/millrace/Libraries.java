@@ -27,6 +27,17 @@ final class Libraries {
         Pb.StreamInfo.newBuilder().setScope("scope").build().toByteArray();
     }
 
+    static void prepareCompression() {
+        try {
+            new CompressedBlocks().close();
+        } catch (LinkageError missing) {
+            throw new MillraceException(
+                    MillraceException.Code.UNSUPPORTED,
+                    "the option compress needs the library com.github.luben:zstd-jni, which does not load: " + missing
+                            + ". Add version 1.5 or later to your dependencies, or turn the option off");
+        }
+    }
+
     static String explain(Throwable misfit) {
         return "a library on the class path does not fit the Millrace client: " + misfit
                 + ". The client needs gRPC 1.69 or later, with its Guava and Netty, and Protocol Buffers 3.25 or later."

@@ -83,6 +83,8 @@ final class Link extends ByteToMessageDecoder {
     private @Nullable InetAddress address;
     private @Nullable Channel channel;
     private @Nullable ByteBuf out;
+    private @Nullable CompressedBlocks blocks;
+    private boolean outHasTokens;
     private long lastId;
     private long turn;
     private boolean connected;
@@ -100,7 +102,8 @@ final class Link extends ByteToMessageDecoder {
         this.store = store;
         core.register(closeWithClient);
         ticker = core.loop.every(1_000_000_000 / STEPS_PER_SECOND, this::step);
-        send(Wire.hello(), 0, "");
+        send(Wire.hello(core.options.compress), 0, "");
+        if (core.options.compress) passOn();
         core.names
                 .next(store)
                 .thenAcceptAsync(this::connect, core.loop)
@@ -133,7 +136,12 @@ final class Link extends ByteToMessageDecoder {
         turn = 0;
         int bytes = request.dataBytes() + token.length() + 1024;
         try {
-            if (out != null && out.writableBytes() < bytes) passOn();
+            // The length of a compressed block would betray a token that stands beside an attacker's event.
+            boolean hasToken = !token.isEmpty() && request.dataBytes() == 0;
+            boolean setsApart = core.options.compress && hasToken != outHasTokens;
+            if (out != null && (setsApart || out.writableBytes() < bytes)) passOn();
+            if (over) return;
+            outHasTokens = hasToken;
             if (out == null) out = ByteBufAllocator.DEFAULT.ioBuffer(Math.max(bytes, BUFFER_BYTES));
             request.write(out, id, token);
         } catch (OutOfMemoryError failure) {
@@ -186,6 +194,7 @@ final class Link extends ByteToMessageDecoder {
         out = null;
         early.forEach(ByteBuf::release);
         early.clear();
+        if (blocks != null) blocks.close();
         // Closing below the TLS handler does not wait for a silent store.
         if (channel != null) {
             ChannelHandlerContext first = channel.pipeline().firstContext();
@@ -234,18 +243,46 @@ final class Link extends ByteToMessageDecoder {
     @Override
     public void channelActive(ChannelHandlerContext context) {
         connected = true;
+        if (over) return;
+        // A client that asks for compression sends only its Hello until it has the answer.
+        if (core.options.compress) context.write(early.remove(0));
+        if (maySend()) writeEarly(context.channel());
+        context.flush();
+    }
+
+    private boolean maySend() {
+        return connected && (greeted || !core.options.compress);
+    }
+
+    private void writeEarly(Channel to) {
         List<ByteBuf> waiting = List.copyOf(early);
         early.clear();
-        waiting.forEach(context::write);
-        context.flush();
+        waiting.forEach(frames -> write(to, frames));
+    }
+
+    private void write(Channel to, ByteBuf frames) {
+        if (blocks == null) {
+            to.write(frames, to.voidPromise());
+            return;
+        }
+        try {
+            if (over) return;
+            ByteBuf packed = ByteBufAllocator.DEFAULT.ioBuffer(CompressedBlocks.bytesMax(frames.readableBytes()));
+            blocks.write(frames, packed);
+            to.write(packed, to.voidPromise());
+        } catch (OutOfMemoryError | RuntimeException failure) {
+            shut(MillraceException.of(failure));
+        } finally {
+            frames.release();
+        }
     }
 
     private void passOn() {
         ByteBuf full = out;
         out = null;
         if (full == null) return;
-        if (connected && channel != null) {
-            channel.write(full, channel.voidPromise());
+        if (maySend() && channel != null) {
+            write(channel, full);
         } else {
             early.add(full);
         }
@@ -281,9 +318,10 @@ final class Link extends ByteToMessageDecoder {
     protected void decode(ChannelHandlerContext context, ByteBuf in, List<Object> unused) {
         try {
             while (!over) {
-                Wire.Reply reply = Wire.decode(in);
+                Wire.Reply reply = Wire.decode(blocks == null ? in : blocks.received());
+                if (reply == null && blocks != null && blocks.read(in)) continue;
                 if (reply == null) return;
-                greeted = true;
+                if (!greeted) greet(context.channel(), reply);
                 if (reply instanceof Wire.Sign) continue;
                 if (reply.id() < 1 || reply.id() > lastId) throw Wire.malformed("a reply to no request");
                 ++replies;
@@ -294,6 +332,14 @@ final class Link extends ByteToMessageDecoder {
             shut(bad.during("segment store " + store));
         }
         in.skipBytes(in.readableBytes());
+    }
+
+    private void greet(Channel from, Wire.Reply first) {
+        greeted = true;
+        if (!core.options.compress) return;
+        if (first instanceof Wire.Sign hello && hello.compresses()) blocks = new CompressedBlocks();
+        writeEarly(from);
+        from.flush();
     }
 
     @Override

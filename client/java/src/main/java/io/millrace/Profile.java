@@ -33,6 +33,7 @@ final class Profile {
             "timeout",
             "retry-timeout",
             "takeover-timeout",
+            "compress",
             "output",
             "user",
             "password",
@@ -103,6 +104,13 @@ final class Profile {
         return (long) Math.scalb(Double.parseDouble(parts.group(1)), 10 * power);
     }
 
+    private static boolean flag(Map<String, String> values, String name) {
+        String word = values.getOrDefault(name, "false").toLowerCase(Locale.ROOT);
+        if (word.matches("true|yes|on|1")) return true;
+        if (word.matches("false|no|off|0")) return false;
+        throw MillraceException.invalid(name + " is true or false");
+    }
+
     static String readSmall(Path file) {
         try (InputStream in = Files.newInputStream(file)) {
             byte[] bytes = in.readNBytes(FILE_BYTES_MAX + 1);
@@ -152,13 +160,8 @@ final class Profile {
         } else if (values.containsKey("tls-key")) {
             throw MillraceException.invalid("tls-key needs tls-cert");
         }
-        String plaintext =
-                values.getOrDefault("allow-plaintext-credentials", "false").toLowerCase(Locale.ROOT);
-        if (plaintext.matches("true|yes|on|1")) {
-            options.allowPlaintextCredentials();
-        } else if (!plaintext.matches("false|no|off|0")) {
-            throw MillraceException.invalid("allow-plaintext-credentials is true or false");
-        }
+        if (flag(values, "allow-plaintext-credentials")) options.allowPlaintextCredentials();
+        options.compress(flag(values, "compress"));
         if (Stream.of("password", "password-file", "token-file")
                         .filter(values::containsKey)
                         .count()

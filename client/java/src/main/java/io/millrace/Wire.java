@@ -20,6 +20,8 @@ final class Wire {
     private static final int KEEP_ALIVE = 100;
     private static final int SEGMENT_READ = 10;
     private static final int ID_BYTES = 16;
+    /** "MRZ1" behind the versions of a Hello asks for compression, or grants it. */
+    private static final int COMPRESSION_MARK = 0x4d525a31;
 
     private Wire() {}
 
@@ -42,7 +44,7 @@ final class Wire {
     }
 
     /** A Hello or a KeepAlive. */
-    record Sign(long id) implements Reply {}
+    record Sign(long id, boolean compresses) implements Reply {}
 
     record SetUp(long id, UUID writer, long lastEvent) implements Reply {}
 
@@ -95,9 +97,11 @@ final class Wire {
         }
     }
 
-    static Request hello() {
-        return new Request(
-                HELLO, 0, (out, id, token) -> out.writeInt(VERSION_HIGH).writeInt(VERSION_LOW));
+    static Request hello(boolean compress) {
+        return new Request(HELLO, 0, (out, id, token) -> {
+            out.writeInt(VERSION_HIGH).writeInt(VERSION_LOW);
+            if (compress) out.writeInt(COMPRESSION_MARK);
+        });
     }
 
     static Request keepAlive() {
@@ -232,8 +236,8 @@ final class Wire {
     /** Relies on Java's rule that arguments are evaluated from left to right. */
     private static Reply fields(int type, ByteBuf in) {
         return switch (type) {
-            case HELLO -> checkVersions(in.readInt(), in.readInt());
-            case KEEP_ALIVE -> new Sign(0);
+            case HELLO -> checkVersions(in.readInt(), in.readInt(), in);
+            case KEEP_ALIVE -> new Sign(0, false);
             case 2 -> new SetUp(in.readLong(), uuid(skipText(in)), in.readLong());
             case 7 -> new Appended(uuid(in), in.readLong(), in.readLong(), in.readLong());
             case 8 -> new Refusal(in.skipBytes(ID_BYTES + 8).readLong(), Why.CONDITION, "", -1);
@@ -270,8 +274,9 @@ final class Wire {
         return success ? new Done(id) : new Refusal(id, Why.CONDITION, "", -1);
     }
 
-    private static Reply checkVersions(int high, int low) {
-        if (low <= VERSION_HIGH && high >= VERSION_LOW) return new Sign(0);
+    private static Reply checkVersions(int high, int low, ByteBuf rest) {
+        boolean compresses = rest.isReadable(4) && rest.readInt() == COMPRESSION_MARK;
+        if (low <= VERSION_HIGH && high >= VERSION_LOW) return new Sign(0, compresses);
         throw new MillraceException(Code.UNSUPPORTED, "it speaks versions " + low + " to " + high + " of the protocol");
     }
 
