@@ -4,6 +4,7 @@
 
   replay  Our reader and kcat read a topic of 1, 16, 100 and 1,000 partitions after a restart, with each number of
           loops. With 100 they also read in 512 MiB, and with 1,000 a consumer searches by time.
+  faults  Our reader reads 16 partitions while one GET stalls, and through a link of 25 MB/s, compressed and plain.
   beside  Ten readers replay at full speed beside a writer.
   drain   One container moves a backlog that has grown while the storage held its requests.
 
@@ -31,9 +32,11 @@ from lib.harness import wait_for
 from lib.memory_s3 import MemoryS3
 from lib.replays import ColdCluster, ColdServer
 from lib.storage_servers import BUCKET
+from lib.stored_bytes import WITHOUT_WAITS, settled_stored_bytes
 
 GET_BYTES = 1 << 20
 GETS_AT_ONCE = 48
+LINK_BYTES_PER_S = 25e6
 SMALL = ("--memory-bytes", "512MiB")
 
 
@@ -67,11 +70,21 @@ def cold_server(arguments: argparse.Namespace, *options: str) -> Iterator[ColdSe
         yield cold
 
 
+@contextlib.contextmanager
+def old_topic(arguments: argparse.Namespace, partitions: int, *options: str) -> Iterator[ColdServer]:
+    """The server has the topic `old`, and the compactor has finished with it."""
+    with cold_server(arguments, *options) as cold:
+        cold.fill("old", "partitions", partitions, arguments.megabytes)
+        cold.restart(*WITHOUT_WAITS, *options)
+        with cold.without_delay():
+            settled_stored_bytes(cold.servers())
+        yield cold
+
+
 def replay(arguments: argparse.Namespace, figures: Figures) -> None:
     all_costs, usual_rates = [], []
     for partitions in arguments.partitions:
-        with cold_server(arguments) as cold:
-            cold.fill("old", "partitions", partitions, arguments.megabytes)
+        with old_topic(arguments, partitions) as cold:
             figures.add("replay", "MB/s of plain GETs", plain_mb_per_s(cold.s3, arguments.megabytes))
             for loops in arguments.loops:
                 for memory in ((), SMALL) if partitions == 100 else ((),):
@@ -94,8 +107,27 @@ def replay(arguments: argparse.Namespace, figures: Figures) -> None:
     add = figures.adder("replay")
     if usual_rates:
         add("lowest MB/s with up to 100 partitions", min(usual_rates), at_least=200)
-    add("most bytes fetched / delivered", max(one.fetched_per_delivered for one in all_costs), at_most=1.2)
+    add("most bytes fetched / delivered", max(one.fetched_per_delivered for one in all_costs), at_most=0.33)
     add("most GETs per MB", max(one.gets_per_mb for one in all_costs))
+
+
+def faults(arguments: argparse.Namespace, figures: Figures) -> None:
+    def seconds(cold: ColdServer, *options: str) -> float:
+        cold.restart(*options)
+        return arguments.megabytes / cold.measure(cold.reader, "old").mb_per_s
+
+    with old_topic(arguments, 16) as cold:
+        cold.s3.reads = 0
+        usual_s = seconds(cold)
+        # One GET of the next replay stalls.
+        cold.s3.reads, cold.s3.stall_every = 0, cold.s3.reads * 2 // 3 + 1
+        figures.add("faults", "s that a stalled GET adds", seconds(cold) - usual_s, at_most=5)
+        cold.s3.stall_every, cold.s3.link_bytes_per_s = 0, LINK_BYTES_PER_S
+        compressed_s = seconds(cold)
+    with old_topic(arguments, 16, "--storage-compression", "off") as cold:
+        cold.s3.link_bytes_per_s = LINK_BYTES_PER_S
+        plain_s = seconds(cold, "--storage-compression", "off")
+    figures.add("faults", "MB/s through a slow link: compressed / plain", plain_s / compressed_s, at_least=2)
 
 
 def beside(arguments: argparse.Namespace, figures: Figures) -> None:
@@ -147,7 +179,7 @@ def drain(arguments: argparse.Namespace, figures: Figures) -> None:
 
 
 def main() -> None:
-    scenarios = {"replay": replay, "beside": beside, "drain": drain}
+    scenarios = {"replay": replay, "faults": faults, "beside": beside, "drain": drain}
     parser = BenchParser(__doc__, scenarios)
     parser.add_argument("--megabytes", type=positive, default=400, help="of each topic; default: 400")
     parser.add_argument("--backlog", type=positive, default=1000, help="in MB; default: 1000")

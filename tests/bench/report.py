@@ -56,6 +56,10 @@ BUSY_SECONDS = 10
 ROUND_MINUTES_MAX = 40
 JAVA = ("java", "mvn")
 KAFKA_QUICK = ("--cold", "--seconds", "1", "--shapes", "100-12")
+BYTES_QUICK = (
+    *("--megabytes", "10", "--windows", "2", "--warm-ups", "0"),
+    *("--bursts", "2", "--burst-megabytes", "20", "--pause-seconds", "1"),
+)
 
 
 class Part:
@@ -136,6 +140,7 @@ PARTS = [
     Part("segments-idle", "many_segments_bench", ("idle",), ("idle", "--segments", "1000")),
     Part("catch_up", "catch_up_bench", (), ("--gigabytes", "0.5", "--alone-seconds", "2")),
     Part("replay", "replay_bench", (), ("--megabytes", "100", "--backlog", "100", "--loops", "1"), needs=["kcat"]),
+    Isolated("bytes", "bytes_bench", (), BYTES_QUICK, needs=["kcat"]),
     Part("compaction", "compaction_bench", (), ("--megabytes", "200", "--alone-seconds", "2")),
     Part("scale-pause", "scale_pause_bench", (), ("--scales", "3")),
     Part(

@@ -7,6 +7,7 @@ from report_layout.py and joining TABLES below. After a change, `report.sh --pag
 
 from collections.abc import Callable
 
+import report_bytes
 import report_kafka
 from peers_loads import KAFKA_DEFAULT, KAFKA_SYNCED, LOADS, OURS, PRAVEGA, Load
 from report_data import Figure
@@ -414,7 +415,7 @@ def peer_details() -> dict[str, Table]:
 
 
 # A page shows a table between the lines `<!-- figures: NAME -->` and `<!-- end -->`.
-TABLES = speed() | costs() | peers() | details() | peer_details() | report_kafka.tables()
+TABLES = speed() | costs() | peers() | details() | peer_details() | report_kafka.tables() | report_bytes.tables()
 
 # The README's facts. The figures of one fact must come from one run.
 HEADLINES = [

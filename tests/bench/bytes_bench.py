@@ -1,0 +1,261 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""bytes_bench.py DIRECTORY [SCENARIO...]: what a byte of events costs in storage, traffic and CPU time.
+
+docs/internals/benchmarks.md explains the method. The benchmark needs root, Java, Maven and kcat.
+
+    storage  four kinds of data from a fast and a slow producer, on Millrace, and on Kafka with lz4 and zstd
+    network  JSON between three nodes, from a writer and to a reader, with and without compression
+    disks    what three nodes write to their disks in bursts, without compression
+"""
+
+import argparse
+import contextlib
+import itertools
+import json
+import resource
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple
+
+from bench_server import COMMAND_S, measured
+from figures import BenchParser, Figures, positive
+from peers_bench import obstacle
+from peers_clusters import MillraceCluster
+from peers_servers import HOST, Kafka, Millrace, jars
+from process import cpu_seconds, written_bytes
+
+from lib import namespaces
+from lib.kafka import kcat
+from lib.nodes import LEDGER_PORT, PORTS
+from lib.sample_events import CLICK_BYTES, KINDS
+from lib.stored_bytes import WITHOUT_WAITS, settled_stored_bytes
+
+OUR_BROKERS = f"{HOST}:9292"
+# Events of any bytes need a delimiter that none of them contains.
+DELIMITER = "<<<end>>>"
+# A producer of one event a second fills this much of a window, which lasts five minutes.
+SLOW_WINDOW_EVENTS = 300
+ONE_AT_A_TIME = ("-Xbatch.num.messages=1", "-Xlinger.ms=0")
+
+Events = list[bytes]
+
+
+class Cost(NamedTuple):
+    stored: float  # for each byte of events
+    server_ms: float  # of CPU time for each MB of events
+    client_ms: float
+
+
+def children_cpu_seconds() -> float:
+    return sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
+
+
+def events_of(kind: str, megabytes: float) -> Events:
+    events, size = [], 0
+    for event in KINDS[kind]():
+        events.append(event)
+        if (size := size + len(event)) >= megabytes * 1e6:
+            break
+    return events
+
+
+class Storage:
+    """A standalone server and one Kafka broker. Each load gets a new stream or topic with one partition."""
+
+    def __init__(self, directory: str, stack: contextlib.ExitStack) -> None:
+        options = ("--kafka-port", OUR_BROKERS.split(":")[1], *WITHOUT_WAITS)
+        self.ours = stack.enter_context(contextlib.closing(Millrace(f"{directory}/millrace", *options)))
+        self.kafka = stack.enter_context(contextlib.closing(Kafka(f"{directory}/kafka")))
+        self.ours.start()
+        self.kafka.start()
+        self.command("scope", "create", "kafka")
+        self.file = Path(directory, "events")
+        self.names = (f"load{number}" for number in itertools.count())
+        self.stored = 0.0
+
+    def command(self, *words: str) -> None:
+        measured(*words, controller=self.ours.controller)
+
+    def produce(self, brokers: str, options: tuple[str, ...], topic: str, events: Events) -> None:
+        self.file.write_bytes(DELIMITER.encode().join([*events, b""]))
+        command = ["kcat", "-P", "-b", brokers, "-t", topic, "-D", DELIMITER, *options, "-l", str(self.file)]
+        subprocess.run(command, check=True, timeout=COMMAND_S)
+
+    def write(self, stream: str, events: Events) -> None:
+        self.file.write_bytes(b"".join(len(event).to_bytes(4, "big") + event for event in events))
+        self.command("write", f"kafka/{stream}", str(self.file), "--framing", "length")
+
+    @staticmethod
+    def cost(pid: int, events: Events, load: Callable[[], float], stored: Callable[[], float]) -> Cost:
+        """`load` returns its clients' CPU time."""
+        before, size = cpu_seconds(pid), sum(map(len, events))
+        client_s, stored_bytes = load(), stored()
+        return Cost(stored_bytes / size, (cpu_seconds(pid) - before) * 1e9 / size, client_s * 1e9 / size)
+
+    def on_millrace(self, send: Callable[[str, Events], None], shape: str, events: Events, window: int) -> Cost:
+        name, stored_before = next(self.names), self.stored
+        self.command("stream", "create", f"kafka/{name}", shape, "1")
+
+        def load() -> float:
+            client_s = 0.0
+            for first in range(0, len(events), window):
+                client_s += timed(send, name, events[first : first + window])
+                self.command("storage", "flush")
+            return client_s
+
+        def stored() -> float:
+            self.stored = settled_stored_bytes([self.ours])
+            return self.stored - stored_before
+
+        return self.cost(self.ours.process.pid, events, load, stored)
+
+    def on_kafka(self, options: tuple[str, ...], events: Events) -> Cost:
+        name = next(self.names)
+        kcat(self.kafka.address, "-L", "-t", name)  # creates the topic
+        files = self.kafka.directory / "topics" / f"{name}-0"
+        load = partial(timed, self.produce, self.kafka.address, options, name, events)
+        return self.cost(
+            self.kafka.pids()[0], events, load, lambda: sum(file.stat().st_size for file in files.glob("*.log"))
+        )
+
+    def compare(self, events: Events, is_slow: bool) -> dict[str, Cost]:
+        pace, window = (ONE_AT_A_TIME, SLOW_WINDOW_EVENTS) if is_slow else ((), len(events))
+        costs = {"Millrace": self.on_millrace(partial(self.produce, OUR_BROKERS, pace), "--partitions", events, window)}
+        if not is_slow:
+            costs["Millrace, our writer"] = self.on_millrace(self.write, "--segments", events, window)
+        for codec in ("lz4", "zstd"):
+            costs[f"Kafka with {codec}"] = self.on_kafka((*pace, "-z", codec), events)
+        return costs
+
+
+def timed(run: Callable[..., None], *arguments: object) -> float:
+    before = children_cpu_seconds()
+    run(*arguments)
+    return children_cpu_seconds() - before
+
+
+def storage(arguments: argparse.Namespace, figures: Figures, directory: str) -> None:
+    with contextlib.ExitStack() as stack:
+        servers = Storage(directory, stack)
+        for _ in range(arguments.warm_ups):
+            warming = events_of("JSON", arguments.megabytes)
+            servers.compare(warming, False)
+            servers.on_kafka((*ONE_AT_A_TIME, "-z", "zstd"), warming[:50_000])
+        for kind in KINDS:
+            events = events_of(kind, arguments.megabytes)
+            for pace, some in (("fast", events), ("slow", events[: arguments.windows * SLOW_WINDOW_EVENTS])):
+                costs = servers.compare(some, pace == "slow")
+                for system, cost in costs.items():
+                    add = figures.adder("storage", f", {kind}, {pace} producer, {system}")
+                    has_target = kind == "JSON" and system.startswith("Millrace")
+                    target = {"at_most": 0.22 if pace == "fast" else 0.3} if has_target else {}
+                    add("stored / written bytes", cost.stored, **target)
+                    add("ms of the server's CPU per MB", cost.server_ms)
+                    add("ms of CPU per MB", cost.server_ms + cost.client_ms)
+                if (kind, pace) == ("JSON", "slow"):
+                    share = costs["Millrace"].stored / costs["Kafka with zstd"].stored
+                    figures.add("storage", "stored bytes / Kafka's with zstd, JSON, slow producer", share, at_most=0.5)
+
+
+@contextlib.contextmanager
+def cluster(directory: str, *options: str) -> Iterator[MillraceCluster]:
+    with tempfile.TemporaryDirectory(dir=directory) as own, contextlib.closing(MillraceCluster(own, *options)) as nodes:
+        nodes.start()
+        measured("stream", "create", "bench/clicks", "--segments", "12", controller=nodes.controllers)
+        yield nodes
+
+
+def write_clicks(nodes: MillraceCluster, megabytes: int, *options: str) -> int:
+    """Returns the bytes of the events."""
+    events = megabytes * 1_000_000 // CLICK_BYTES
+    load = ("--events", str(events), "--size", str(CLICK_BYTES), *options)
+    measured("bench", "write", "bench/clicks", *load, controller=nodes.controllers)
+    return events * CLICK_BYTES
+
+
+@contextlib.contextmanager
+def traffic_of(*ports: int) -> Iterator[dict[int, int]]:
+    """At its end, the result has the bytes of all packets to and from each port, with their headers."""
+    rules = "".join(f"tcp {end} {port} counter\n" for port in ports for end in ("dport", "sport"))
+    script = f"flush ruleset\ntable ip traffic {{\nchain input {{ type filter hook input priority 0\n{rules}}}\n}}\n"
+    subprocess.run(["nft", "-f", "-"], input=script, text=True, check=True)
+    traffic = dict.fromkeys(ports, 0)
+    yield traffic
+    for entry in json.loads(subprocess.check_output(["nft", "-j", "list", "ruleset"]))["nftables"]:
+        if "rule" in entry:
+            match, counter = entry["rule"]["expr"]
+            traffic[match["match"]["right"]] += counter["counter"]["bytes"]
+
+
+def network(arguments: argparse.Namespace, figures: Figures, directory: str) -> None:
+    data_port = PORTS[1]
+    for setting, option in (("off", ()), ("on", ("--compress",))):
+        with cluster(directory, "--log-compression", setting) as nodes:
+            before = sum(map(cpu_seconds, nodes.pids()))
+            with traffic_of(data_port, LEDGER_PORT) as writing:
+                size = write_clicks(nodes, arguments.megabytes, *option)
+            write_s = sum(map(cpu_seconds, nodes.pids())) - before
+            with traffic_of(data_port) as reading:
+                measured("bench", "read", "bench/clicks", *option, controller=nodes.controllers)
+        add = figures.adder("network", f", compression {setting}")
+        for name, traffic, bound in (
+            ("between nodes", writing[LEDGER_PORT], 0.75),
+            ("from a writer", writing[data_port], 0.4),
+            ("to a reader", reading[data_port], 0.4),
+        ):
+            add(f"bytes {name} / written bytes", traffic / size, **({"at_most": bound} if option else {}))
+        add("ms of the nodes' CPU per written MB", write_s * 1e9 / size)
+
+
+def disks(arguments: argparse.Namespace, figures: Figures, directory: str) -> None:
+    shares = []
+    with cluster(directory, "--log-compression", "off", "--storage-compression", "off") as nodes:
+        pids = [node.process.pid for node in nodes.nodes.values()]
+        for _ in range(arguments.bursts):
+            before = sum(map(written_bytes, pids))
+            size = write_clicks(nodes, arguments.burst_megabytes)
+            # Within an hour, the events would move to long-term storage by their age.
+            measured("storage", "flush", controller=nodes.controllers)
+            time.sleep(arguments.pause_seconds)
+            shares.append((sum(map(written_bytes, pids)) - before) / size)
+            print(f"  burst {len(shares)}: {shares[-1]:.2f}", flush=True)
+    later = shares[len(shares) // 2 :]
+    figures.add("disks", "bytes on the disks / written bytes, first burst", shares[0])
+    figures.add("disks", "bytes on the disks / written bytes, later bursts", sum(later) / len(later), at_most=4.3)
+
+
+def main() -> int:
+    scenarios = {"storage": storage, "network": network, "disks": disks}
+    parser = BenchParser(__doc__, scenarios)
+    parser.add_argument("--megabytes", type=positive, default=200, help="of each fast load; default: 200")
+    parser.add_argument("--windows", type=positive, default=10, help="of each slow load; default: 10")
+    parser.add_argument("--warm-ups", type=int, default=3, help="loads that warm Kafka and do not count; default: 3")
+    parser.add_argument("--bursts", type=positive, default=8, help="of which the second half counts; default: 8")
+    parser.add_argument("--burst-megabytes", type=positive, default=500, help="default: 500")
+    parser.add_argument("--pause-seconds", type=float, default=70, help="after each burst; default: 70")
+    arguments = parser.parse()
+    if not namespaces.is_isolated():
+        if reason := obstacle():
+            parser.error(reason)
+        jars("kafka")
+        return int(namespaces.run_isolated())
+    # The first process of a namespace ignores signals that it does not handle.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    figures = Figures(arguments.json)
+    for _, name in itertools.product(range(arguments.rounds), arguments.scenarios):
+        with tempfile.TemporaryDirectory(dir=arguments.directory) as directory:
+            scenarios[name](arguments, figures, directory)
+    figures.summary()
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
