@@ -102,6 +102,7 @@ export interface Storage {
   containers: number;
   container_live_bytes: number;
   container_dead_bytes: number;
+  container_stored_bytes: number;
   truncated: boolean;
 }
 

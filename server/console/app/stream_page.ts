@@ -105,7 +105,14 @@ function sizeTile({ topic, state, segments, epoch, min_segments }: Stream): HTML
 function storageTile(storage: Storage | undefined): HTMLElement {
   if (!storage) return tile("Stored", "–");
   const dead = storage.truncated ? storage.container_dead_bytes : 0;
-  return tile("Stored", bytes(storage.live_bytes), dead > 0 && `up to ${bytes(dead)} more to be freed`);
+  // Streams share their containers' objects, so only the containers have a compressed size.
+  const written = storage.container_live_bytes + storage.container_dead_bytes;
+  const stored = storage.container_stored_bytes;
+  const notes = [
+    stored < written && `its containers compress ${bytes(written)} to ${bytes(stored)}`,
+    dead > 0 && `up to ${bytes(dead)} more to be freed`,
+  ];
+  return tile("Stored", bytes(storage.live_bytes), notes.filter(Boolean).join("; "));
 }
 
 type Tab = [name: string, label: string, open: (signal: AbortSignal) => Node];
