@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # A room is a folder, a namespace and a library. millrace_library() and millrace_test() are all that a room's CMakeLists.txt
-# needs. docs/internals/decisions/build-time.md gives the reasons for the levels of optimisation.
+# needs. docs/internals/change.md gives the reasons for the levels of optimisation.
 
 include(MillraceTiers)
 
