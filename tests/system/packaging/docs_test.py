@@ -58,6 +58,28 @@ class MessagesTest(unittest.TestCase):
         self.assertFalse(fragments("controller ADDRESS has gone fishing")[-1] in source_strings())
 
 
+def unknown_commands(page):
+    """Returns the quoted commands that the reference lacks, or that have an option which it does not list."""
+    sections = dict(re.findall(r"(?ms)^## (millrace .*?)\n(.*?)(?=^## |\Z)", text_of("docs", "cli-reference.md")))
+    unknown = []
+    for command in re.findall(r"`(millrace [^`]+)`", page):
+        section = sections.get(re.match(r"millrace( [a-z][a-z-]*)*", command)[0], "")
+        if not section or any(f"`{option}" not in section for option in re.findall(r"--[a-z-]+", command)):
+            unknown.append(command)
+    return unknown
+
+
+class SymptomsTest(unittest.TestCase):
+    def test_the_table_has_only_commands_and_options_that_exist(self):
+        page = text_of("docs", "operate", "symptoms.md")
+        self.assertGreater(page.count("`millrace "), 20)
+        self.assertEqual(unknown_commands(page), [])
+
+    def test_a_wrong_command_or_option_is_noticed(self):
+        wrong = ["millrace storage mend", "millrace storage flush --hard"]
+        self.assertEqual(unknown_commands(f"`{wrong[0]}`, `{wrong[1]}`, `millrace top --count 1`"), wrong)
+
+
 def tests_of_the_source():
     """Returns the names of all tests as the pages write them: Suite.Test."""
     names = set()
