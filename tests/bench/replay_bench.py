@@ -66,18 +66,23 @@ def plain_mb_per_s(s3: MemoryS3, megabytes: int) -> float:
 def cold_server(arguments: argparse.Namespace, *options: str) -> Iterator[ColdServer]:
     kind = ColdCluster if arguments.cluster else ColdServer
     with tempfile.TemporaryDirectory(dir=arguments.directory) as directory, contextlib.closing(kind(directory)) as cold:
-        cold.restart(*options)
+        cold.options = options
+        cold.restart()
         yield cold
+
+
+def compress_all(cold: ColdServer) -> None:
+    """Lets the compactor finish, because its reads would count in a replay."""
+    cold.restart(*WITHOUT_WAITS)
+    with cold.without_delay():
+        settled_stored_bytes(cold.servers())
 
 
 @contextlib.contextmanager
 def old_topic(arguments: argparse.Namespace, partitions: int, *options: str) -> Iterator[ColdServer]:
-    """The server has the topic `old`, and the compactor has finished with it."""
     with cold_server(arguments, *options) as cold:
         cold.fill("old", "partitions", partitions, arguments.megabytes)
-        cold.restart(*WITHOUT_WAITS, *options)
-        with cold.without_delay():
-            settled_stored_bytes(cold.servers())
+        compress_all(cold)
         yield cold
 
 
@@ -112,8 +117,8 @@ def replay(arguments: argparse.Namespace, figures: Figures) -> None:
 
 
 def faults(arguments: argparse.Namespace, figures: Figures) -> None:
-    def seconds(cold: ColdServer, *options: str) -> float:
-        cold.restart(*options)
+    def seconds(cold: ColdServer) -> float:
+        cold.restart()
         return arguments.megabytes / cold.measure(cold.reader, "old").mb_per_s
 
     with old_topic(arguments, 16) as cold:
@@ -126,7 +131,7 @@ def faults(arguments: argparse.Namespace, figures: Figures) -> None:
         compressed_s = seconds(cold)
     with old_topic(arguments, 16, "--storage-compression", "off") as cold:
         cold.s3.link_bytes_per_s = LINK_BYTES_PER_S
-        plain_s = seconds(cold, "--storage-compression", "off")
+        plain_s = seconds(cold)
     figures.add("faults", "MB/s through a slow link: compressed / plain", plain_s / compressed_s, at_least=2)
 
 
@@ -135,6 +140,7 @@ def beside(arguments: argparse.Namespace, figures: Figures) -> None:
     with cold_server(arguments) as cold:
         for name in names:
             cold.fill(name, "segments", 4, arguments.megabytes // 4)
+        compress_all(cold)
         cold.restart()
         cold.command("scope", "create", "bench")
         controller = cold.server.controller

@@ -35,6 +35,8 @@ class ColdServer:
         self.server = Server(os.path.join(directory, "data"))
         self.server.environment = {**KEYS, "AWS_ENDPOINT_URL": self.s3.url}
         self.events: dict[str, int] = {}
+        # These go to every start. Compression would hide a byte that is fetched several times.
+        self.options: tuple[str, ...] = ("--storage-compression", "off")
 
     def close(self) -> None:
         self.server.close()
@@ -60,7 +62,7 @@ class ColdServer:
                 self.server.terminate()
             self.server.options = (
                 *("--storage", f"s3://{BUCKET}/server", "--kafka-port", self.brokers.split(":")[1]),
-                *("--scrub-period-seconds", "0", *options),
+                *("--scrub-period-seconds", "0", *self.options, *options),
             )
             self.server.start()
             self.command("scope", "create", "kafka", "--if-not-exists")
@@ -143,6 +145,6 @@ class ColdCluster(ColdServer):
                 node.terminate()
             usual = ("--kafka-port", self.kafka_port, "--scrub-period-seconds", "0", "--rebalance-after-seconds", "1")
             for number in NUMBERS:
-                self.nodes.add(number, *usual, *options, environment=self.server.environment)
+                self.nodes.add(number, *usual, *self.options, *options, environment=self.server.environment)
             self.server = self.nodes.start()[1]
             self.command("scope", "create", "kafka", "--if-not-exists")

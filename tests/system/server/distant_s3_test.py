@@ -57,7 +57,7 @@ class DistantS3Test(SystemTest):
 
     def test_a_server_tiers_into_it_and_reads_from_it(self) -> None:
         os.environ.update(KEYS, AWS_ENDPOINT_URL=self.s3.url)
-        server = self.server("--storage", f"s3://{BUCKET}/server", "--containers", "1")
+        server = self.server("--storage", f"s3://{BUCKET}/server", "--containers", "1", "--storage-compression", "off")
         lines = b"".join(os.urandom(500).hex().encode() + b"\n" for _ in range(1000))
         succeed("scope", "create", "s", controller=server.controller)
         succeed("stream", "create", "s/t", controller=server.controller)
