@@ -15,3 +15,13 @@ target_link_libraries(gateway PRIVATE Millrace::client Boost::headers)
 
 add_executable(counter counter.cc)
 target_link_libraries(counter PRIVATE Millrace::client)
+
+# Run these with ctest.
+if(TARGET Millrace::testing)
+  enable_testing()
+  foreach(test counting_test gateway_test)
+    add_executable(${test} ${test}.cc)
+    target_link_libraries(${test} PRIVATE Millrace::testing Boost::headers)
+    add_test(NAME ${test} COMMAND ${test})
+  endforeach()
+endif()
