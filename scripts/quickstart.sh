@@ -8,17 +8,19 @@
 # With --cluster, three nodes run instead of the server, and the killed node stays dead.
 # With --bookkeeper, the nodes use three of Apache's bookies instead of their own.
 # quickstart.sh --flink instead shows a Flink job that grows and shrinks with the load of a Kafka producer.
+# quickstart.sh --state shows C++ workers whose counts stay exact while their stream splits and one of them is killed.
 # The variable MILLRACE names an executable to use instead of building one.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-usage="Usage: scripts/quickstart.sh [--cluster [--bookkeeper]] [FILE], or scripts/quickstart.sh --flink"
-cluster='' bookkeeper='' flink='' own_file=''
+usage="Usage: scripts/quickstart.sh [--cluster [--bookkeeper]] [FILE], or scripts/quickstart.sh --flink|--state"
+cluster='' bookkeeper='' flink='' state='' own_file=''
 for argument; do
     case $argument in
     --cluster) cluster=yes ;;
     --bookkeeper) bookkeeper=yes ;;
     --flink) flink=yes ;;
+    --state) state=yes ;;
     -h | --help) say "$usage" && exit ;;
     -*) die "quickstart.sh: '$argument' is not an option. $usage" ;;
     *)
@@ -29,7 +31,8 @@ for argument; do
     esac
 done
 [[ -z $bookkeeper || -n $cluster ]] || die "quickstart.sh: --bookkeeper needs --cluster. $usage"
-[[ -z $flink || -z $cluster$own_file ]] || die "quickstart.sh: --flink takes no other argument. $usage"
+[[ -z $flink || -z $state$cluster$own_file ]] || die "quickstart.sh: --flink takes no other argument. $usage"
+[[ -z $state || -z $cluster$own_file ]] || die "quickstart.sh: --state takes no other argument. $usage"
 resolve_millrace
 
 millrace=${MILLRACE:-$root/build/release/bin/millrace}
@@ -180,6 +183,31 @@ if [[ -n $flink ]]; then
     say
     say "The job grew and shrank with its topic, and counted every record once and in order, although a node died."
     say "The plot is in $root/build/flink.svg. docs/use/flink.md shows how to go on."
+    exit
+fi
+
+if [[ -n $state ]]; then
+    announce "building client/examples/telemetry against the installed library"
+    # The executable lies in a build directory, or is installed beside the library.
+    prefix=$(dirname "$(dirname "$(readlink -f "$millrace")")")
+    {
+        if [[ -f $prefix/CMakeCache.txt ]]; then
+            cmake --install "$prefix" --prefix "$work/prefix" --component client
+            prefix=$work/prefix
+        fi
+        cmake -S "$root/client/examples/telemetry" -B "$work/telemetry" -DCMAKE_PREFIX_PATH="$prefix"
+        cmake --build "$work/telemetry" --parallel 2 --target gateway counter
+    } >"$work/build.log"
+    announce "starting a server on $work/data"
+    start_server 0 0 0
+    announce "counting the readings of each machine while their rate rises eightfold (about a minute)"
+    MILLRACE=$millrace python3 -B "$root/scripts/state_demo.py" "$work" "$root/build/state.svg" &
+    demo=$!
+    wait "$demo"
+    demo='' finished=yes
+    say
+    say "The stream split, workers joined, one was killed, and every count is exact."
+    say "The plot is in $root/build/state.svg. docs/use/telemetry.md explains it."
     exit
 fi
 

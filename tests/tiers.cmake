@@ -52,7 +52,7 @@ millrace_list(NIGHT system.
 millrace_list(NIGHT system.
   apache_avro cluster_partitions compose_local enricher.second handshakes http_clients.second http_scopes idle.second
   kafka_mirror.second kubernetes many_containers memory mirror.second monitoring.second raw_kill_loop
-  cluster_state
+  cluster_state quickstart_state
   kafka_queue_losses registry_protocol.second repair.second)
 
 # After the first tier, real servers have three event loops. These have 15, the default on 16 cores.
