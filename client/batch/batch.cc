@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "client/reader/event_reader.h"
+#include "client/reader/partition_starts.h"
 #include "client/streams/segment_questions.h"
 #include "client/streams/stream_admin.h"
 #include "common/runtime/at_once.h"
@@ -14,7 +15,8 @@
 namespace millrace {
 
 std::string BatchRange::to_string() const {
-    return Position{stream, {{segment, begin}}}.to_string() + "-" + std::to_string(end);
+    return Position{stream, {{segment, begin}}}.to_string() + "-" + std::to_string(end) +
+           client::spell_starts(partition_starts);
 }
 
 Result<BatchRange> BatchRange::parse(std::string_view text) {
@@ -27,7 +29,10 @@ Result<BatchRange> BatchRange::parse(std::string_view text) {
     if (dash == std::string_view::npos || !start || start->offsets.size() != 1) return wrong;
     BatchRange range{start->stream, start->offsets.begin()->first, start->offsets.begin()->second};
     const auto [stop, error] = std::from_chars(text.data() + dash + 1, text.data() + text.size(), range.end);
-    if (error != std::errc{} || stop != text.data() + text.size() || range.end < range.begin) return wrong;
+    const std::string_view starts{stop, text.data() + text.size()};
+    range.partition_starts = client::parse_starts(starts);
+    if (error != std::errc{} || range.end < range.begin || client::spell_starts(range.partition_starts) != starts)
+        return wrong;
     return range;
 }
 
@@ -70,7 +75,7 @@ Task<Result<std::vector<BatchRange>>> find_batch_ranges(ClientCore& client, Stre
         }
         if (!info) co_return ok();
         const std::int64_t end = until.contains(segment) ? until.at(segment) : info->write_offset;
-        ranges[i] = {stream, segment, first, end};
+        ranges[i] = {stream, segment, first, end, options.from->partition_starts};
         co_return ok();
     };
     MR_CO_TRY_VOID(co_await for_each_at_once(client.runtime.executor, segments.size(), measure));
@@ -78,13 +83,15 @@ Task<Result<std::vector<BatchRange>>> find_batch_ranges(ClientCore& client, Stre
     co_return ranges;
 }
 
+ReaderOptions batch_reader_options(const BatchRange& range) {
+    return {.position = Position{range.stream, {{range.segment, range.begin}}, 0, range.partition_starts},
+            .until = Position{range.stream, {{range.segment, range.end}}},
+            .memory_bytes = 4 * 1024 * 1024};
+}
+
 Result<std::unique_ptr<EventReader>> make_batch_reader(ClientCore& client, const BatchRange& range) {
     MR_TRY_VOID(BatchRange::parse(range.to_string()));
-    return make_event_reader(client, range.stream,
-                             {.position = Position{range.stream, {{range.segment, range.begin}}},
-                              .until = Position{range.stream, {{range.segment, range.end}}},
-                              .memory_bytes = 4 * 1024 * 1024},
-                             ReadKeys::kNamed);
+    return make_event_reader(client, range.stream, batch_reader_options(range), ReadKeys::kNamed);
 }
 
 }  // namespace millrace::client

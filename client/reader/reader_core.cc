@@ -61,7 +61,6 @@ Task<Result<std::shared_ptr<ReaderCore>>> ReaderCore::open(ClientCore& client, S
         if (keys == ReadKeys::kAll) MR_CO_TRY_VOID(co_await group::check_complete(client, what, *options.until));
     }
     auto reader = std::make_shared<ReaderCore>(client, std::move(stream), std::move(options), std::move(start));
-    reader->keys_ = keys;
     if (skipped) reader->handover_.push(Failure{std::move(*skipped), false});
     const auto begun = co_await reader->begin();
     if (!begun) {
@@ -109,7 +108,6 @@ Task<void> ReaderCore::fetch(SegmentId segment, std::int64_t offset) {
     const bool bounded = options_.until && options_.until->offsets.contains(segment);
     SegmentFetcher fetcher{context_, stream_, segment, offset,
                            bounded ? options_.until->offsets.at(segment) : INT64_MAX};
-    if (keys_ == ReadKeys::kNamed) fetcher.pass_later_commits();
     const auto read_ahead = std::make_shared<ReadAhead>();
     bool ended = false;
     while (!ended && !fetcher.at_until()) {

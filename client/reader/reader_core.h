@@ -62,7 +62,6 @@ private:
     const ReaderOptions options_;
     const Position start_;
     Position fetched_ = start_;  // behind all bytes that the stores have sent
-    ReadKeys keys_ = ReadKeys::kAll;
     Handover handover_;
     FetchContext context_;
     std::optional<SegmentGraph> graph_;

@@ -191,8 +191,8 @@ Task<Result<SegmentFetcher::Fetched>> SegmentFetcher::take_reply(wire::Message r
     if (const auto* gap = std::get_if<wire::SegmentIsTruncated>(&reply); gap && gap->start_offset > offset_) {
         retry_.worked();
         // A cleaning may have taken the records, also the one of which the reader has a part.
-        const bool asks_again =
-            !wire::takes_gaps(std::exchange(form_, sparse_form_)) && std::exchange(refused_at_, offset_) != offset_;
+        const bool asks_again = !wire::takes_gaps(std::exchange(form_, wire::ReadForm::kStrict)) &&
+                                std::exchange(refused_at_, offset_) != offset_;
         offset_ = asks_again ? position() : gap->start_offset;
         cutter_.reset();
         if (asks_again) co_return Fetched{};

@@ -82,9 +82,6 @@ public:
     // Every error is final. REQUIRES: !at_until().
     Task<Result<Fetched>> fetch(std::size_t bytes_max);
 
-    // Makes gaps of the deleted records that lie behind kept ones. A batch range cannot say if it is older than that.
-    void pass_later_commits() { sparse_form_ = wire::ReadForm::kSparse; }
-
     // The end of the last whole event.
     std::int64_t position() const { return offset_ - static_cast<std::int64_t>(cutter_.pending_bytes()); }
     // Includes the part of an incomplete event.
@@ -113,7 +110,6 @@ private:
     std::optional<Error> damage_;  // a corruption error, reported after the events that precede it
     int damaged_reads_ = 0;
     wire::ReadForm form_ = wire::ReadForm::kRecords;
-    wire::ReadForm sparse_form_ = wire::ReadForm::kStrict;
     std::int64_t refused_at_ = -1;  // the store has called this offset truncated, but may serve a sparse read
     bool store_was_away_ = false;   // the store was unreachable, so it may have been restored from a backup
     std::uint64_t broken_;          // the number of broken connections at the last read

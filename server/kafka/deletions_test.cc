@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "client/batch/batch.h"
 #include "client/writer/writer_core.h"
 #include "server/kafka/testing/rig/sharer.h"
 #include "server/kafka/testing/rig/stream_client.h"
@@ -138,6 +139,28 @@ TEST_F(Deletions, OnlyAReaderThatPassesThemInsideACommitGetsAnError) {
     const StreamClient::Read fresh = streams().read();
     EXPECT_EQ(fresh.payloads, kept);
     EXPECT_THAT(fresh.errors, IsEmpty());
+}
+
+TEST_F(Deletions, OnlyABatchRangeFromBeforeThemGetsAnError) {
+    create(*client_, "t");
+    begin_transaction(numbers(0, 10));
+    write(10, 11);
+    commit();
+    const auto range_text = [this] {
+        const auto find = [](client::ClientCore& core) {
+            return client::find_batch_ranges(core, StreamClient::kName, {});
+        };
+        return streams().run(find).value().at(0).to_string();
+    };
+    const std::string earlier = range_text();
+    const DeleteRecordsRequest request{{{"t", {{0, 5}}}}, 30'000};
+    ASSERT_EQ(call<DeleteRecordsResponse>(*client_, request).topics.at(0).partitions.at(0).low_watermark, 5);
+    for (const auto& [text, errors] : {std::pair{earlier, 1u}, {range_text(), 0u}}) {
+        const ReaderOptions options = client::batch_reader_options(BatchRange::parse(text).value());
+        const StreamClient::Read got = streams().read_with(options, client::ReadKeys::kNamed, 6);
+        EXPECT_EQ(got.payloads, (Values{"10", "5", "6", "7", "8", "9"})) << text;
+        EXPECT_EQ(got.errors.size(), errors) << text;
+    }
 }
 
 TEST_F(Deletions, ACleaningKeepsThePlaceOfDeletedRecordsBehindKeptOnes) {

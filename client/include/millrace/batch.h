@@ -8,20 +8,23 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "common/base/result.h"
 #include "millrace/event_reader.h"
 
 namespace millrace {
 
-// Whole events of one segment: the same four values as Java's SegmentRange.
+// Whole events of one segment. The first four values are those of Java's SegmentRange.
 struct BatchRange {
     StreamName stream;
     SegmentId segment;
     std::int64_t begin = 0;
     std::int64_t end = 0;  // exclusive
+    // As in the Position at which the batch begins.
+    std::vector<std::int64_t> partition_starts{};
 
-    // One line of printable ASCII: "scope/stream:<epoch>.<number>@<begin>-<end>".
+    // One line of printable ASCII: "scope/stream:<epoch>.<number>@<begin>-<end>", and a dot before each start.
     std::string to_string() const;
     // kInvalidArgument: the text is malformed; the detail explains how.
     static Result<BatchRange> parse(std::string_view text);

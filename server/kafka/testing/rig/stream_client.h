@@ -40,9 +40,12 @@ public:
     }
     // Reads for five seconds, and goes on after a truncation.
     Read read(std::optional<Position> from = {}, std::size_t count = SIZE_MAX) {
+        return read_with({.position = std::move(from)}, client::ReadKeys::kAll, count);
+    }
+    Read read_with(const ReaderOptions& options, client::ReadKeys keys, std::size_t count) {
         Read got;
         const Result<void> done = run([&](client::ClientCore& core) -> Task<Result<void>> {
-            MR_CO_TRY(const auto reader, co_await client::ReaderCore::open(core, kName, {.position = from}));
+            MR_CO_TRY(const auto reader, co_await client::ReaderCore::open(core, kName, options, keys));
             client::Consumer consumer{reader->handover(), reader->start_position(), [reader] { reader->resume(); }};
             const auto until = runtime_.clock.now() + std::chrono::seconds{5};
             while (got.payloads.size() < count && runtime_.clock.now() < until) {
