@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # console: the web console. esbuild bundles app/ into the build directory, and the executable embeds the result.
-# docs/internals/decisions/console.md has the reasons.
+# docs/internals/decisions/rest.md#the-web-console has the reasons.
 option(MILLRACE_CONSOLE "build the web console, if esbuild is installed" ON)
 find_program(esbuild esbuild NO_CACHE)
 
