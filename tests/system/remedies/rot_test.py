@@ -98,7 +98,7 @@ class StandaloneTest(RotCase):
 
     def restore_mark(self, *options: str) -> None:
         place = {"file:/mnt/millrace": f"file:{self.storage}"}
-        self.cli(*words_of("damage.md", "Restore the mark", "millrace admin", place)[1:], *options)
+        self.cli(*words_of("damage.md", "Restore the storage's id", "millrace admin", place)[1:], *options)
 
     def test_a_running_server_goes_on_with_its_restored_mark(self) -> None:
         mark, own = self.storage / "STORAGE", ("--node-dir", self.running.directory)
