@@ -21,6 +21,7 @@
 #include "common/runtime/asio/asio_network.h"
 #include "common/runtime/asio/commit_priority.h"
 #include "common/runtime/asio/kernel_disk.h"
+#include "common/runtime/asio/reactor.h"
 #include "common/runtime/asio/thread_pool.h"
 
 namespace millrace {
@@ -42,7 +43,7 @@ struct AsioRuntime::Parts {
     explicit Parts(const AsioRuntimeOptions& options)
         : io{std::in_place, 1},
           work{io->get_executor()},
-          clock{AsioClock::make(*io)},
+          clock{AsioClock::make(poll_sparingly(*io))},
           blocking_pool{"mr-blocking", options.blocking_threads},
           disk_pool{"mr-disk", options.disk_threads},
           remote_disk_pool{"mr-remote-disk", options.remote_disk_threads},
