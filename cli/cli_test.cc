@@ -389,7 +389,7 @@ TEST(Advice, NamesTheListOfAMissingThing) {
               "\n'millrace stream create s/t' creates it; 'millrace stream list s' shows the scope's streams.\n");
     EXPECT_EQ(advice_after("group describe", ErrorCode::kNotFound, "reader group s/g does not exist"),
               "\n'millrace group list s' shows the scope's groups.\n");
-    EXPECT_EQ(advice_after("read", ErrorCode::kNotFound, "segment s/t/0.#epoch.0 does not exist"), "\n");
+    EXPECT_EQ(advice_after("read", ErrorCode::kNotFound, "segment 0.0 of s/t does not exist"), "\n");
 }
 
 TEST(Advice, FollowsOnlyDamageOnAServer) {

@@ -10,6 +10,7 @@
 #include "cli/settings_options.h"
 #include "common/base/error_reasons.h"
 #include "common/base/text.h"
+#include "common/model/segment_words.h"
 #include "common/model/topic.h"
 #include "common/runtime/network.h"
 #include "common/telemetry/log_format.h"
@@ -78,6 +79,11 @@ std::string node_advice(const CommandLine& line, const Error& error) {
     return "'millrace cluster status' shows the nodes and their states.";
 }
 
+// The commands for a server's own files take and print the stores' names.
+std::string worded(const CommandLine& line, const std::string& text) {
+    return line.settings == &line.client && !line.command.starts_with("admin") ? respell_segments(text) : text;
+}
+
 }  // namespace
 
 void add_output_option(CLI::App& command, CommandLine& line) { add_setting_flag(command, line, line.client.output); }
@@ -108,7 +114,7 @@ void add_retry_option(CLI::App& command, CommandLine& line) {
 }
 
 int fail(const CommandLine& line, const Error& error) {
-    std::cerr << "millrace" << (line.command.empty() ? "" : " ") << line.command << ": " << error.detail()
+    std::cerr << "millrace" << (line.command.empty() ? "" : " ") << line.command << ": " << worded(line, error.detail())
               << data_advice(line, error) << std::endl;
     const bool asked_controller = line.settings == &line.client && error.is(ErrorReason::kControllerAway);
     if (asked_controller && error.is(ErrorCode::kUnavailable)) {
@@ -129,7 +135,7 @@ int fail_usage(const CommandLine& line, const Error& error) {
 }
 
 void remark(const CommandLine& line, const std::string& sentence) {
-    std::cerr << "millrace " + line.command + ": " + sentence + "\n" << std::flush;
+    std::cerr << "millrace " + line.command + ": " + worded(line, sentence) + "\n" << std::flush;
 }
 
 Result<std::unique_ptr<Client>> connect(const CommandLine& line) { return Client::create(line.client.options); }

@@ -270,6 +270,14 @@ int update_kafka_group(const CommandLine& line, const std::string& group, const 
                                  "say what changes, with --order, --dead-letters, --subscriber or --set"});
     // Settings may precede their group, so a misspelt name would go unnoticed.
     const auto found = call_kafka_groups(line, *request);
+    if (!found && found.error().is(ErrorCode::kNotFound)) {
+        const auto client = connect(line);
+        if (client && (*client)->groups().configuration({request->scope(), request->group()})) {
+            return fail(line,
+                        {ErrorCode::kFailedPrecondition,
+                         group + " is a reader group, and this command changes only share groups and Kafka's groups"});
+        }
+    }
     if (!found) return fail(line, found.error());
     *request->mutable_topics() = found->groups(0).topics();
     if (const Result<void> checked = check_sources(line, *request, share); !checked) return fail(line, checked.error());

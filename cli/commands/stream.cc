@@ -22,6 +22,7 @@
 #include "cli/terminal.h"
 #include "common/base/error_reasons.h"
 #include "common/base/text.h"
+#include "common/model/segment_words.h"
 #include "proto/controller/controller.pb.h"
 #include "proto/controller/copy_calls.h"
 #include "proto/controller/methods.h"

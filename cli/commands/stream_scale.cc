@@ -6,6 +6,7 @@
 #include <set>
 
 #include "common/base/text.h"
+#include "common/model/segment_words.h"
 #include "common/model/topic.h"
 
 namespace millrace::cli {
@@ -155,10 +156,6 @@ std::string spell_exactly(double key) {
     char text[32];
     const auto [end, error] = std::to_chars(text, text + sizeof text, key);
     return {text, end};
-}
-
-std::string spell_segment(SegmentId id) {
-    return std::to_string(id.epoch().number()) + "." + std::to_string(id.number());
 }
 
 }  // namespace millrace::cli

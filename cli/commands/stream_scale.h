@@ -33,7 +33,5 @@ Result<ScaleStep> plan_scale(const StreamName& name, const StreamDescription& st
 
 // Returns the shortest text that parses back to the same number.
 std::string spell_exactly(double key);
-// "EPOCH.NUMBER"
-std::string spell_segment(SegmentId id);
 
 }  // namespace millrace::cli

@@ -9,6 +9,7 @@
 #include "client/reader/partition_starts.h"
 #include "client/streams/segment_questions.h"
 #include "client/streams/stream_admin.h"
+#include "common/model/segment_words.h"
 #include "common/runtime/at_once.h"
 #include "common/wire/deletion_note.h"
 
@@ -70,8 +71,8 @@ Task<Result<std::vector<BatchRange>>> find_batch_ranges(ClientCore& client, Stre
             is_missed = !wire::was_deleted_before(own.gap().deletion_note, options.from->partition_starts);
         }
         if (is_missed) {
-            co_return Error{ErrorCode::kTruncated, "the position to begin at lies before the head: segment " +
-                                                       segment_name(stream, segment) + " was truncated"};
+            co_return Error{ErrorCode::kTruncated, "the position to begin at lies before the head: " +
+                                                       spell_segment(stream, segment) + " was truncated"};
         }
         if (!info) co_return ok();
         const std::int64_t end = until.contains(segment) ? until.at(segment) : info->write_offset;

@@ -200,7 +200,9 @@ Task<Result<Controllers::Answer>> Controllers::repeat(std::string method, std::s
                 co_return none_reached(failures, call_timeouts.tries + call_timeouts.reply, fate,
                                        call_timeouts.changes);
             }
-            co_return std::move(error).while_doing("controller " + address).because(ErrorReason::kControllerAway);
+            // A server reaches its own controller without a port.
+            if (!address.ends_with(":0")) error = std::move(error).while_doing("controller " + address);
+            co_return std::move(error).because(ErrorReason::kControllerAway);
         }
         co_await closing_.wait_until(runtime_.clock, runtime_.clock.now() + pause);
     }

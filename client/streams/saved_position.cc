@@ -8,6 +8,7 @@
 #include "client/reader/run_cutter.h"
 #include "client/streams/histories.h"
 #include "client/streams/segment_questions.h"
+#include "common/model/segment_words.h"
 #include "common/runtime/at_once.h"
 
 namespace millrace::client {
@@ -61,10 +62,11 @@ Task<Result<void>> check_place(ClientCore& client, std::string what, StreamName 
     if (offset <= info.start_offset || offset == info.write_offset) co_return ok();
     MR_CO_TRY(const bool begins, co_await event_begins_at(client, stream, segment, offset, info));
     if (begins) co_return ok();
-    co_return does_not_fit(
-        what + " lies inside an event: at offset " + std::to_string(offset) + " of segment " + info.segment +
-        ". The server was restored from an older copy and has stored other events since, or the position comes from "
-        "another server, or the bytes there were not written by an event writer");
+    co_return does_not_fit(what + " lies inside an event: at offset " + std::to_string(offset) + " of " +
+                           spell_segment(stream, segment) +
+                           ". Check the offset. If a reader saved it, it comes from another server, or this one was "
+                           "restored from an older "
+                           "copy, or the bytes there were not written by an event writer");
 }
 
 // Checks that a segment that no longer exists once belonged to this stream. The controller remembers truncated
@@ -73,7 +75,7 @@ Task<Result<void>> check_gone_segment(ClientCore& client, std::string what, Stre
     const auto successors = co_await client.controller.successors(stream, segment, client.controller.normally());
     if (successors) co_return ok();
     if (!successors.error().is(ErrorCode::kNotFound)) co_return successors.error();
-    co_return does_not_fit(what + " names segment " + segment_name(stream, segment) +
+    co_return does_not_fit(what + " names " + spell_segment(stream, segment) +
                            ", which the stream never had. The server was restored from an older copy, or the position "
                            "comes from another server");
 }
@@ -102,7 +104,8 @@ std::optional<std::int64_t> pass_events(ByteView bytes, std::int64_t at, std::in
 Result<void> check_end(std::string_view what, const wire::StreamSegmentInfo& info, std::int64_t offset) {
     if (offset <= info.write_offset) return ok();
     return does_not_fit(std::string{what} + " lies beyond the end of the stream: at offset " + std::to_string(offset) +
-                        " of segment " + info.segment + ", which ends at " + std::to_string(info.write_offset) +
+                        " of " + respell_segments(info.segment) + ", which ends at " +
+                        std::to_string(info.write_offset) +
                         ". The server was restored from an older copy, or the position comes from another server");
 }
 

@@ -14,7 +14,7 @@ void name_changed_rules(const Users& users) {
             const std::string effect = changed_effect(rule, user->rules);
             if (effect.empty() || !log_line::enabled(log_line::Level::kInfo)) continue;
             // Each line has a site of its own, because the rate limit must drop none.
-            log_line::Site site{.level = log_line::Level::kInfo, .event = "a rule covers more than in version 0.5"};
+            log_line::Site site{.level = log_line::Level::kInfo, .event = "a rule covers more than its plain name"};
             log_line::write(site, nullptr, {{"user", name}, {"rule", rule.to_string()}, {"change", effect}});
         }
     }

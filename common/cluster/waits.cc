@@ -76,7 +76,7 @@ Obstacles chore_obstacles(const Status& status, Chore chore, std::uint64_t reque
         if (report.request < request) {
             all.push_back(name + " has not answered");
         } else {
-            all.push_back(name + (report.obstacle.empty() ? " is at work" : ": " + report.obstacle));
+            all.push_back(name + (report.obstacle.empty() ? " has not finished yet" : ": " + report.obstacle));
         }
     }
     return all;

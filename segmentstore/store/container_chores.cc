@@ -79,7 +79,7 @@ void ContainerHost::begin_chore(Chore chore) {
 }
 
 void ContainerHost::begin_work(Place& place, Chore chore) {
-    place.chores[chore] = std::make_shared<Work>(Work{"its work has begun"});
+    place.chores[chore] = std::make_shared<Work>(Work{"it has not finished yet"});
     gate_.spawn(parts_.runtime.executor,
                 [this, &place, chore, work = place.chores[chore]] { return do_chore(place, chore, work); });
 }

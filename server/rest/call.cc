@@ -6,6 +6,7 @@
 
 #include "common/base/percent.h"
 #include "common/base/text.h"
+#include "common/model/segment_words.h"
 #include "common/schema/json.h"
 #include "server/frontend/json_text.h"
 
@@ -189,7 +190,7 @@ HttpResponse json_text_reply(std::string text, int status) {
 }
 
 HttpResponse error_reply(int status, const std::string& message) {
-    HttpResponse response = json_reply({{"message", message}}, status);
+    HttpResponse response = json_reply({{"message", respell_segments(message)}}, status);
     if (status == 429 || status == 503) response.headers.emplace_back("Retry-After", "1");
     return response;
 }
