@@ -12,7 +12,7 @@
 #include "client/bridge/home_object.h"
 #include "client/bridge/library_thread.h"
 #include "client/bytes/byte_streams.h"
-#include "client/client_core.h"
+#include "client/core_of.h"
 #include "client/group/group_manager.h"
 #include "client/queue/queue_calls.h"
 #include "client/reader/event_reader.h"
@@ -66,6 +66,7 @@ public:
         });
     }
 
+    client::ClientCore& core() { return core_; }
     StreamManager& streams() override { return *streams_; }
     GroupManager& groups() override { return *groups_; }
     TableManager& tables() override { return *tables_; }
@@ -139,6 +140,8 @@ Result<void> check_timeout(std::string_view name, std::chrono::milliseconds valu
 }
 
 }  // namespace
+
+client::ClientCore& client::core_of(Client& client) { return static_cast<ClientOnAThread&>(client).core(); }
 
 Result<std::unique_ptr<Client>> client::make_client(const ClientOptions& options, const OpenConnector& open) {
     MR_TRY_VOID(check_timeout("connect_timeout", options.connect_timeout, false));

@@ -14,11 +14,14 @@
 #include "cli/render/group_description.h"
 #include "cli/render/saved_file.h"
 #include "cli/transfer/group_read.h"
+#include "client/core_of.h"
 #include "common/base/text.h"
 #include "common/config/units.h"
 #include "server/frontend/group_json.h"
 #include "server/frontend/json_text.h"
+#include "server/os/clocks.h"
 #include "server/os/files.h"
+#include "server/rest/group_lag.h"
 
 namespace millrace::cli {
 namespace {
@@ -74,9 +77,14 @@ struct GroupCommand {
     int describe() const {
         const auto group = client.groups().describe(name);
         if (!group) return fail_or_try_kafka(records::KafkaGroupsRequest::DESCRIBE, group.error());
-        return print_line(line, line.json() ? server::group_as_json(name, *group) : group_as_tables(name, *group))
-                   ? kDone
-                   : kFailed;
+        const auto lags = client::call_core<std::vector<server::SegmentLag>>(
+            client, [&](client::ClientCore& core) { return server::rest::segment_lags(core, *group); });
+        if (!lags) return fail(line, lags.error());
+        if (!line.json())
+            return print_line(line, group_as_tables(name, *group, *lags, unix_now_ms())) ? kDone : kFailed;
+        auto json = nlohmann::ordered_json::parse(server::group_as_json(name, *group));
+        json["segments"] = to_json(*lags);
+        return print_line(line, server::json_text(json, 2)) ? kDone : kFailed;
     }
 
     int checkpoint() const {
@@ -376,7 +384,7 @@ void add_group_commands(CLI::App& root, CommandLine& line) {
                          "Examples:\n  millrace group list\n  millrace group list logs");
     add_text_option(*list, "SCOPE", arguments->list.scope, "List only this scope");
     add_long_flag(*list, arguments->list);
-    add("describe", &GroupCommand::describe, "Show a group's readers, their segments and the unread bytes",
+    add("describe", &GroupCommand::describe, "Show a group's readers, and its lag in each segment",
         "Examples:\n"
         "  millrace group describe logs/indexer\n"
         "  millrace group describe logs/indexer --output json | jq .unread_bytes");

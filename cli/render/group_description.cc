@@ -5,6 +5,7 @@
 
 #include "cli/render/text_table.h"
 #include "common/base/text.h"
+#include "common/model/segment_words.h"
 
 namespace millrace::cli {
 namespace {
@@ -20,16 +21,36 @@ std::vector<std::string> owner_row(const std::string& owner, const char* takeove
             listed.emplace_back("...");
             break;
         }
-        listed.push_back((name_streams ? segment.stream.stream + ":" : "") + to_string(segment.id.epoch()) + "." +
-                         std::to_string(segment.id.number()) + "@" +
+        listed.push_back((name_streams ? segment.stream.stream + ":" : "") + spell_segment(segment.id) + "@" +
                          (segment.offset < 0 ? "end" : std::to_string(segment.offset)));
     }
     return {owner, takeover, std::to_string(segments.size()), join(listed, " ")};
 }
 
+std::string lag_table(const GroupDescription& group, const std::vector<server::SegmentLag>& lags, std::int64_t now_ms) {
+    std::map<std::pair<StreamName, SegmentId>, std::string> owners;
+    for (const auto& segment : group.unassigned) owners[{segment.stream, segment.id}] = "(unassigned)";
+    for (const GroupDescription::Reader& reader : group.readers) {
+        for (const auto& segment : reader.segments) owners[{segment.stream, segment.id}] = reader.name;
+    }
+    std::vector<std::vector<std::string>> rows{{"STREAM", "SEGMENT", "READER", "OFFSET", "UNREAD_BYTES", "OLDEST"}};
+    for (const auto& [stream, part, oldest_ms] : lags) {
+        const auto owner = owners.find({stream, part.segment});
+        if (owner == owners.end() && part.bytes == 0) continue;
+        rows.push_back(
+            {stream.to_string(), spell_segment(part.segment), owner == owners.end() ? "(waiting)" : owner->second,
+             std::to_string(part.offset), std::to_string(part.bytes),
+             oldest_ms ? std::to_string(std::max<std::int64_t>(0, now_ms - *oldest_ms) / 1000) + " s" : "-"});
+    }
+    if (rows.size() == 1) return "";
+    return "\n\n" + format_table(rows) + "\n\nthe group can use " + counted(server::usable_readers(group), "reader") +
+           " now";
+}
+
 }  // namespace
 
-std::string group_as_tables(const GroupName& name, const GroupDescription& group) {
+std::string group_as_tables(const GroupName& name, const GroupDescription& group,
+                            const std::vector<server::SegmentLag>& lags, std::int64_t now_ms) {
     const bool is_partial = std::ranges::any_of(group.streams, &GroupDescription::Stream::deleted);
     std::string text = name.to_string() + ": " + counted(group.readers.size(), "reader") + ", " +
                        (is_partial ? "at least " : "") + with_commas(static_cast<std::uint64_t>(group.unread_bytes)) +
@@ -52,7 +73,8 @@ std::string group_as_tables(const GroupName& name, const GroupDescription& group
             owner_row(reader.name, reader.sends_heartbeats ? "automatic" : "manual", reader.segments, several));
     }
     if (!group.unassigned.empty()) owners.push_back(owner_row("(unassigned)", "-", group.unassigned, several));
-    return text + "\n\n" + format_table(streams) + (owners.size() > 1 ? "\n\n" + format_table(owners) : "");
+    return text + "\n\n" + format_table(streams) + (owners.size() > 1 ? "\n\n" + format_table(owners) : "") +
+           lag_table(group, lags, now_ms);
 }
 
 }  // namespace millrace::cli

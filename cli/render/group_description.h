@@ -5,10 +5,11 @@
 
 #include <string>
 
-#include "millrace/reader_group.h"
+#include "server/frontend/group_json.h"
 
 namespace millrace::cli {
 
-std::string group_as_tables(const GroupName& name, const GroupDescription& group);
+std::string group_as_tables(const GroupName& name, const GroupDescription& group,
+                            const std::vector<server::SegmentLag>& lags, std::int64_t now_ms);
 
 }  // namespace millrace::cli

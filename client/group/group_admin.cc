@@ -188,6 +188,15 @@ Task<Result<GroupDescription>> GroupAdmin::description_of(State state, bool pred
     co_return description;
 }
 
+Task<Result<std::vector<UnreadPart>>> unread_parts(ClientCore& client, const GroupDescription& group,
+                                                   std::size_t index) {
+    const Position& position = group.streams.at(index).position;
+    const std::optional<Position>& end = group.config.streams.at(index).until;
+    const Cut until = end ? end->offsets : Cut{};
+    MR_CO_TRY(const auto frontier, co_await find_frontier(client, position.stream, position.offsets, until));
+    co_return co_await parts_after(client, position.stream, frontier, until);
+}
+
 Task<Result<void>> GroupAdmin::remove(GroupName group) {
     MR_CO_TRY(Config config, co_await stored_config(group));
     co_return co_await delete_group(client_.controller, std::move(group), std::move(config));

@@ -52,4 +52,8 @@ private:
     std::map<std::string, std::uint64_t> recovered_;  // by group: the ticket of recover_readers(), for the next reset
 };
 
+// The segments of the group's stream with this index, from its stored position on. The arguments outlive the call.
+Task<Result<std::vector<UnreadPart>>> unread_parts(ClientCore& client, const GroupDescription& group,
+                                                   std::size_t index);
+
 }  // namespace millrace::client::group

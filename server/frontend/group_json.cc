@@ -25,6 +25,25 @@ nlohmann::ordered_json owned_as_json(const OwnedSegments& segments) {
 
 }  // namespace
 
+nlohmann::ordered_json to_json(const std::vector<SegmentLag>& lags) {
+    using Json = nlohmann::ordered_json;
+    Json list = Json::array();
+    for (const auto& [stream, part, oldest_ms] : lags) {
+        list.push_back({{"stream", stream.to_string()},
+                        {"id", part.segment.value},
+                        {"offset", part.offset},
+                        {"unread_bytes", part.bytes},
+                        {"oldest_unread_ms", oldest_ms ? Json(*oldest_ms) : Json{}}});
+    }
+    return list;
+}
+
+std::size_t usable_readers(const GroupDescription& group) {
+    std::size_t segments = group.unassigned.size();
+    for (const GroupDescription::Reader& reader : group.readers) segments += reader.segments.size();
+    return segments;
+}
+
 std::string group_as_json(const GroupName& name, const GroupDescription& group) {
     auto streams = nlohmann::ordered_json::array();
     for (const GroupDescription::Stream& stream : group.streams) {
@@ -49,6 +68,7 @@ std::string group_as_json(const GroupName& name, const GroupDescription& group) 
                       {"unread_bytes", group.unread_bytes},
                       {"streams", streams},
                       {"readers", readers},
+                      {"usable_readers", usable_readers(group)},
                       {"unassigned", owned_as_json(group.unassigned)},
                       {"pending_checkpoints", group.pending_checkpoints}},
                      2);

@@ -5,9 +5,22 @@
 
 #include <string>
 
+#include <nlohmann/json_fwd.hpp>
+
+#include "client/group/frontier.h"
 #include "millrace/reader_group.h"
 
 namespace millrace::server {
+
+struct SegmentLag {
+    StreamName stream;
+    client::group::UnreadPart part;
+    std::optional<std::int64_t> oldest_ms{};  // when the first unread event was stored; empty if none is, or unknown
+};
+nlohmann::ordered_json to_json(const std::vector<SegmentLag>& lags);
+
+// The number of segments at the group's position. More readers would stay idle, however wide the streams are now.
+std::size_t usable_readers(const GroupDescription& group);
 
 std::string group_as_json(const GroupName& name, const GroupDescription& group);
 

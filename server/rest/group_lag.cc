@@ -14,14 +14,24 @@
 
 namespace millrace::server::rest {
 
-Task<Result<std::vector<client::group::UnreadPart>>> unread_parts(client::ClientCore& client,
-                                                                  const GroupDescription& group, std::size_t index) {
-    const Position& position = group.streams.at(index).position;
-    const std::optional<Position>& end = group.config.streams.at(index).until;
-    const client::group::Cut until = end ? end->offsets : client::group::Cut{};
-    MR_CO_TRY(const auto frontier,
-              co_await client::group::find_frontier(client, position.stream, position.offsets, until));
-    co_return co_await client::group::parts_after(client, position.stream, frontier, until);
+Task<Result<std::vector<SegmentLag>>> segment_lags(client::ClientCore& client, const GroupDescription& group) {
+    const Deadline deadline = Deadline::after(client.runtime.clock, kTimeSearchMax);
+    std::vector<SegmentLag> lags;
+    for (std::size_t index = 0; index < group.streams.size(); ++index) {
+        if (group.streams[index].deleted) continue;
+        MR_CO_TRY(const auto parts, co_await client::group::unread_parts(client, group, index));
+        for (const auto& part : parts) lags.push_back({group.streams[index].position.stream, part});
+    }
+    const auto date = [&](std::size_t i) -> Task<Result<void>> {
+        auto& [stream, part, oldest_ms] = lags[i];
+        if (part.bytes == 0 || deadline.passed(client.runtime.clock)) co_return ok();
+        SegmentTimes times{client, stream, part.segment, part.last_modified_ms};
+        // An old time may lie in long-term storage that is away, and the lag matters most then.
+        if (const auto second = co_await times.second_of(part.offset); second && *second) oldest_ms = **second * 1000;
+        co_return ok();
+    };
+    MR_CO_TRY_VOID(co_await for_each_at_once(client.runtime.executor, lags.size(), date));
+    co_return lags;
 }
 
 Result<std::string> recent_lag_field(const Call& call, const std::vector<GroupName>& groups,
@@ -45,31 +55,11 @@ Answer get_group_lag(Call& call) {
     client::group::GroupAdmin admin{call.client};
     client::group::ReplayLimits limits;
     MR_CO_TRY(const GroupDescription group, co_await admin.describe_within(name, limits));
-    const Deadline deadline = Deadline::after(call.client.runtime.clock, kTimeSearchMax);
-    Json segments = Json::array();
-    for (std::size_t index = 0; index < group.streams.size(); ++index) {
-        if (group.streams[index].deleted) continue;
-        const Position& position = group.streams[index].position;
-        MR_CO_TRY(const auto parts, co_await unread_parts(call.client, group, index));
-        std::vector<std::optional<std::int64_t>> seconds(parts.size());
-        const auto date = [&](std::size_t i) -> Task<Result<void>> {
-            if (parts[i].bytes == 0 || deadline.passed(call.client.runtime.clock)) co_return ok();
-            SegmentTimes times{call.client, position.stream, parts[i].segment, parts[i].last_modified_ms};
-            MR_CO_TRY(seconds[i], co_await times.second_of(parts[i].offset));
-            co_return ok();
-        };
-        MR_CO_TRY_VOID(co_await for_each_at_once(call.client.runtime.executor, parts.size(), date));
-        for (std::size_t i = 0; i < parts.size(); ++i) {
-            segments.push_back({{"stream", position.stream.to_string()},
-                                {"id", parts[i].segment.value},
-                                {"offset", parts[i].offset},
-                                {"unread_bytes", parts[i].bytes},
-                                {"oldest_unread_ms", seconds[i] ? Json(*seconds[i] * 1000) : Json{}}});
-        }
-    }
+    MR_CO_TRY(const std::vector<SegmentLag> segments, co_await segment_lags(call.client, group));
     MR_CO_TRY(const std::string recent, recent_lag_field(call, {name}, ""));
-    co_return json_text_reply("{\"time_ms\":" + std::to_string(call.now_ms()) + ",\"group\":" +
-                              group_as_json(name, group) + ",\"segments\":" + json_text(segments) + recent + "}");
+    co_return json_text_reply("{\"time_ms\":" + std::to_string(call.now_ms()) +
+                              ",\"group\":" + group_as_json(name, group) +
+                              ",\"segments\":" + json_text(to_json(segments)) + recent + "}");
 }
 
 }  // namespace millrace::server::rest

@@ -1,19 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The lag of reader groups, for the routes and the sampler. Thread rule: the controller's executor.
+// The lag of reader groups, for the routes and the commands. Thread rule: the client's executor.
 #pragma once
 
 #include <vector>
 
-#include "client/group/frontier.h"
-#include "millrace/reader_group.h"
+#include "server/frontend/group_json.h"
 #include "server/rest/call.h"
 
 namespace millrace::server::rest {
 
-// The segments of the group's stream with this index, from its stored position on. The arguments outlive the call.
-Task<Result<std::vector<client::group::UnreadPart>>> unread_parts(client::ClientCore& client,
-                                                                  const GroupDescription& group, std::size_t index);
+// Oldest segment first, for each stream. The arguments outlive the call.
+Task<Result<std::vector<SegmentLag>>> segment_lags(client::ClientCore& client, const GroupDescription& group);
 
 // Returns `,"recent":[...]` with the worst lag among the groups at each recent time, or "" unless the query asks for
 // it. `stream` is SCOPE/STREAM, or empty for all streams. REQUIRES: the caller may describe these groups.

@@ -15,8 +15,8 @@
 #include "common/telemetry/metrics.h"
 #include "controller/transactions/router.h"
 #include "proto/controller/methods.h"
+#include "server/frontend/group_json.h"
 #include "server/frontend/job_network.h"
-#include "server/rest/group_lag.h"
 #include "server/rest/pravega_config.h"
 #include "server/rest/segment_times.h"
 
@@ -34,10 +34,15 @@ constexpr std::size_t kHistoriesMax = 4 * Sampler::kGroupsMax;
 // Bounds the samples of a history under a short period.
 constexpr std::size_t kSamplesKept = 60;
 constexpr std::int64_t kKeptMs = std::chrono::milliseconds{Sampler::kKept}.count();
+constexpr std::size_t kEpochsBehindMin = 3;
+// Ten of Pravega's default intervals between checkpoints.
+constexpr std::int64_t kPravegaAliveMs = 300'000;
 
 using LagSeries = std::vector<std::pair<telemetry::Labels, double>>;
 
-void publish_lag_metrics(const LagSeries& bytes, const LagSeries& ages) {
+void publish_lag_metrics(const LagSeries& bytes, const LagSeries& ages, const LagSeries& readers) {
+    telemetry::replace_gauges("millrace_groups_usable_readers_count",
+                              "Segments at a reader group's position, and so the most readers that get work", readers);
     telemetry::replace_gauges("millrace_groups_lag_bytes",
                               "Bytes that a group has not read; all but the 1,000 oldest lags count as `other`", bytes);
     telemetry::replace_gauges("millrace_groups_lag_seconds", "Age of the oldest event that a group has not read", ages);
@@ -65,22 +70,36 @@ Task<Result<std::optional<std::int64_t>>> oldest_ms_of(client::ClientCore& clien
     co_return oldest ? std::optional{*oldest * 1000} : std::nullopt;
 }
 
+std::uint32_t extend_place(std::uint32_t place, const StreamName& stream, SegmentId segment, std::int64_t offset) {
+    return crc32c(as_bytes(segment_name(stream, segment) + "@" + std::to_string(offset)), place);
+}
+
 Task<Result<GroupLag>> lag_at(client::ClientCore& client, GroupDescription group, GroupLag before) {
     GroupLag lag;
     lag.bytes = group.unread_bytes;
+    for (const GroupDescription::Reader& reader : group.readers) {
+        if (reader.sends_heartbeats) continue;
+        for (const auto& [stream, id, offset] : reader.segments)
+            lag.pravega_place = extend_place(lag.pravega_place, stream, id, offset);
+    }
     UnreadParts unread;
     std::uint32_t place = 0;
     for (std::size_t index = 0; index < group.streams.size(); ++index) {
         const StreamName& stream = group.streams[index].position.stream;
         // Only the first streams of a group get a history, so that one group cannot take them all.
         if (index < 16) lag.bytes_by_stream[stream.to_string()] = group.streams[index].unread_bytes;
-        if (group.streams[index].unread_bytes == 0) continue;
-        MR_CO_TRY(const auto parts, co_await unread_parts(client, group, index));
+        // An empty epoch costs Pravega's readers a checkpoint too.
+        if (group.streams[index].deleted || (group.streams[index].unread_bytes == 0 && lag.pravega_place == 0))
+            continue;
+        MR_CO_TRY(const auto parts, co_await client::group::unread_parts(client, group, index));
+        std::set<StreamEpoch> ahead;
         for (const client::group::UnreadPart& part : parts) {
+            if (!group.streams[index].position.offsets.contains(part.segment)) ahead.insert(part.segment.epoch());
             if (part.bytes == 0) continue;
             unread.emplace_back(stream, part);
-            place = crc32c(as_bytes(segment_name(stream, part.segment) + "@" + std::to_string(part.offset)), place);
+            place = extend_place(place, stream, part.segment, part.offset);
         }
+        if (lag.pravega_place != 0 && ahead.size() >= kEpochsBehindMin) lag.epochs_behind.insert(stream);
     }
     lag.place = std::to_string(place);
     // An old time can cost a read from long-term storage, and a group that has stopped would ask for it forever.
@@ -106,7 +125,10 @@ Task<Result<GroupLag>> lag_of_reader_group(client::ClientCore& client, GroupName
     client::group::GroupAdmin admin{client};
     client::group::ReplayLimits limits;
     MR_CO_TRY(GroupDescription group, co_await admin.describe_within(name, limits));
-    co_return co_await lag_at(client, std::move(group), std::move(before));
+    MR_CO_TRY(GroupLag lag, co_await lag_at(client, group, before));
+    lag.usable_readers = usable_readers(group);
+    lag.pravega_moved_ms = lag.pravega_place == before.pravega_place ? before.pravega_moved_ms : info.last_modified_ms;
+    co_return lag;
 }
 
 // kNotFound: the bookmark is gone, or has no position in an existing stream.
@@ -184,7 +206,7 @@ Task<void> Sampler::close() {
 
 void Sampler::describe_metrics() {
     const LagSeries series{{{{"group", "other"}, {"kind", kReaderGroup}}, 0}};
-    publish_lag_metrics(series, series);
+    publish_lag_metrics(series, series, series);
     (void)unmeasured_groups();
 }
 
@@ -306,6 +328,8 @@ void Sampler::publish(Lags lags, std::int64_t time_ms) {
 
     LagSeries bytes;
     LagSeries ages;
+    LagSeries readers;
+    epochs_behind_.clear();
     std::map<std::string, std::size_t> others;  // the index of each kind's series
     auto before = std::exchange(histories_, {});
     const auto extend = [&](const GroupLag::Key& key, const std::string& stream, std::int64_t unread) {
@@ -325,11 +349,14 @@ void Sampler::publish(Lags lags, std::int64_t time_ms) {
             ages.emplace_back(labels, std::max<std::int64_t>(0, now_ms - lag.oldest_ms.value_or(now_ms)) / 1000);
         }
         (is_own ? bytes.back() : bytes[others.at(key.first)]).second += static_cast<double>(lag.bytes);
+        if (now_ms - lag.pravega_moved_ms < kPravegaAliveMs)
+            epochs_behind_.insert(lag.epochs_behind.begin(), lag.epochs_behind.end());
         if (!is_own) continue;
+        if (lag.usable_readers) readers.emplace_back(bytes.back().first, static_cast<double>(*lag.usable_readers));
         extend(key, "", lag.bytes);
         for (const auto& [stream, unread] : lag.bytes_by_stream) extend(key, stream, unread);
     }
-    publish_lag_metrics(bytes, ages);
+    publish_lag_metrics(bytes, ages, readers);
     for (auto& [key, lag] : lags) lag.bytes_by_stream.clear();
     lags_ = std::move(lags);
 }

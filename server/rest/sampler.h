@@ -12,6 +12,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -48,6 +49,11 @@ struct GroupLag {
     std::optional<std::int64_t> oldest_ms;  // when the oldest unread event was stored; empty if none is, or unknown
     std::map<std::string, std::int64_t> bytes_by_stream;
     std::string place;  // identifies the first unread bytes; while it stays, so does `oldest_ms`
+    std::optional<std::size_t> usable_readers;  // only of a reader group
+    // Pravega's readers send no heartbeats, so only a change of their positions shows that they are alive.
+    std::uint32_t pravega_place = 0;
+    std::int64_t pravega_moved_ms = 0;
+    std::set<StreamName> epochs_behind;  // the streams in which the group has such readers, and several scales to pass
 };
 
 class Sampler {
@@ -75,6 +81,9 @@ public:
     // The lag in one stream, given as SCOPE/STREAM, or in all if `stream` is empty.
     History lag_history(const GroupLag::Key& group, const std::string& stream) const;
 
+    // Pravega's readers pass one scale for each checkpoint, so more scales would leave these ever further behind.
+    bool has_readers_epochs_behind(const StreamName& stream) const { return epochs_behind_.contains(stream); }
+
     static void describe_metrics();
 
 private:
@@ -97,6 +106,7 @@ private:
     std::optional<std::vector<std::pair<const char*, GroupName>>>
         reader_groups_;  // with bookmarks; empty if not listed
     Lags lags_;          // of the last round
+    std::set<StreamName> epochs_behind_;
     std::map<std::pair<GroupLag::Key, std::string>, History> histories_;
     Signal stopped_;
     Signal client_ends_;

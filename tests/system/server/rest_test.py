@@ -247,9 +247,10 @@ class OperationsTest(RestCase):
         self.assertEqual([each["streamName"] for each in internal], ["_RGbilling"])
         self.assertEqual(rest("searchGroups", limit=0), {"total": 2, "groups": [], "failed": []})
         groups = rest("searchGroups", stream="shop/orders")["groups"]
-        self.assertEqual(groups, [self.json("group", "describe", "shop/billing")])
         self.assertEqual(groups[0]["unread_bytes"], len(b"unread") + 8)
         lag = rest("getGroupLag", scope="shop", group="billing")
+        described = self.json("group", "describe", "shop/billing")
+        self.assertEqual((described.pop("segments"), [described]), (lag["segments"], groups))
         (newest,) = rest("getOlderEvents", **ORDERS, limit=1)["events"]
         place = f"{newest['segment']}:{newest['offset']}"
         self.assertEqual(rest("getEventTimes", **ORDERS, at=f"{place},99:0")["times_ms"], [newest["time_ms"], None])
@@ -556,7 +557,9 @@ class RefusalsTest(RestCase):
                 for number, event in enumerate(events, 1):
                     store.append(WRITER, number, event)
         page = self.rest("searchGroups")
-        self.assertEqual(page["groups"], [self.json("group", "describe", "shop/usual")])
+        usual = self.json("group", "describe", "shop/usual")
+        del usual["segments"]
+        self.assertEqual(page["groups"], [usual])
         self.assertEqual(page["groups"][0]["pending_checkpoints"], ["c0", "c1"])
         self.assertCountEqual([each["group"] for each in page["failed"]], logs.keys() - {"usual"})
         for each in page["failed"]:
