@@ -80,12 +80,12 @@ void Planner::measure(std::size_t index, double seconds, double load) {
     segments_[index].measured += seconds;
 }
 
-std::optional<Plan> Planner::decide(double now) {
+std::optional<Plan> Planner::decide(double now, bool may_merge) {
     if (options_.mode == Mode::kOff) return std::nullopt;
     judge_splits();
     Plan plan;
     plan_splits(plan);
-    plan_merges(plan, now);
+    if (may_merge) plan_merges(plan, now);
     for (Tracked& one : segments_) one.measured = 0;
     if (plan.request.sealed.empty()) return std::nullopt;
     return plan;

@@ -45,7 +45,7 @@ public:
     // Records a segment's load. `index` is the segment's position in the epoch, in key order.
     void measure(std::size_t index, double seconds, double load);
     // Call this once after each round of measurements. Returns nothing if the stream should not scale.
-    std::optional<Plan> decide(double now);
+    std::optional<Plan> decide(double now, bool may_merge = true);
 
     // Segments that stay above the target because splits do not spread their load.
     std::size_t hot_keys() const;

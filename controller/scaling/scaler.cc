@@ -34,8 +34,13 @@ constexpr std::chrono::milliseconds kRestBetweenTurns{1};
 }  // namespace
 
 Scaler::Scaler(Runtime runtime, store::StreamStore& store, workflow::Engine& engine, Options options,
-               std::uint32_t containers)
-    : runtime_{runtime}, store_{store}, engine_{engine}, options_{options}, containers_{containers} {
+               std::uint32_t containers, std::function<bool(const StreamName&)> pauses_merges)
+    : runtime_{runtime},
+      store_{store},
+      engine_{engine},
+      options_{options},
+      containers_{containers},
+      pauses_merges_{std::move(pauses_merges)} {
     gate_.spawn(runtime_.executor, [this] { return run(); });
 }
 
@@ -137,7 +142,9 @@ Task<std::vector<std::string>> Scaler::end_round() {
         const std::size_t hot_keys = watched.load.hot_keys();
         const bool is_usual = measured_.size() == 1 && measured_.front().groups[watched.group];
         const std::vector<double> summed = is_usual ? std::vector<double>{} : measured_for(watched.group);
-        watched.plan = watched.load.end_round(is_usual ? measured_.front().seconds : summed, ms, columns, pace_);
+        const bool may_merge = !pauses_merges_ || !pauses_merges_(name);
+        watched.plan =
+            watched.load.end_round(is_usual ? measured_.front().seconds : summed, ms, columns, pace_, may_merge);
         if (watched.plan && now >= watched.retry_at) planned.push_back(name.to_string());
         if (watched.load.hot_keys() > hot_keys) {
             MR_LOG_INFO("a segment stays above its target, because one routing key has nearly all of its load",

@@ -7,6 +7,7 @@
 #pragma once
 
 #include <chrono>
+#include <functional>
 #include <map>
 #include <memory>
 #include <set>
@@ -25,7 +26,7 @@ public:
     static constexpr std::size_t kStreamsMax = 100'000;
 
     Scaler(Runtime runtime, store::StreamStore& store, workflow::Engine& engine, Options options,
-           std::uint32_t containers);
+           std::uint32_t containers, std::function<bool(const StreamName&)> pauses_merges = {});
 
     void report(const cluster::LoadReport& report);
     // Whether no stream needs measurements. That is certain only after every store has named its idle streams.
@@ -79,6 +80,7 @@ private:
     workflow::Engine& engine_;
     const Options options_;
     const std::uint32_t containers_;
+    const std::function<bool(const StreamName&)> pauses_merges_;
     ScalingMetrics metrics_;
     std::map<StreamName, Watched> streams_;  // only run() removes entries
     std::set<StreamName> holding_;           // the topics whose scale waits for a moment without transactions

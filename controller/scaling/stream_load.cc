@@ -132,7 +132,7 @@ double StreamLoad::highest_load() const {
 }
 
 std::optional<Plan> StreamLoad::end_round(std::span<const double> measured, std::int64_t now_ms,
-                                          std::size_t columns_max, std::uint32_t pace) {
+                                          std::size_t columns_max, std::uint32_t pace, bool may_merge) {
     ++idle_rounds_;
     for (std::size_t i = 0; i < places_.size(); ++i) {
         Place& place = places_[i];
@@ -154,7 +154,7 @@ std::optional<Plan> StreamLoad::end_round(std::span<const double> measured, std:
     stale_ = stale_ || !amounts_.empty();
     amounts_.clear();
     history_.add(now_ms, rates_, columns_max, pace);
-    return planner_ ? planner_->decide(static_cast<double>(now_ms) / 1000) : std::nullopt;
+    return planner_ ? planner_->decide(static_cast<double>(now_ms) / 1000, may_merge) : std::nullopt;
 }
 
 }  // namespace millrace::controller::scaling

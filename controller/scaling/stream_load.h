@@ -36,12 +36,13 @@ public:
     bool is_dormant() const;
     // Ends a round of measurements. `measured` holds, for each container, the seconds that its reports covered.
     std::optional<Plan> end_round(std::span<const double> measured, std::int64_t now_ms, std::size_t columns_max,
-                                  std::uint32_t pace = 1);
+                                  std::uint32_t pace = 1, bool may_merge = true);
 
     std::uint64_t nonce() const { return nonce_; }
     bool has_policy() const { return planner_.has_value(); }
     std::size_t hot_keys() const { return planner_ ? planner_->hot_keys() : 0; }
     const Bands& rates() const { return rates_; }
+    SegmentId segment(std::size_t index) const { return places_[index].id; }  // in the order of rates()
     double highest_load() const;
     const LoadHistory& history() const { return history_; }
 

@@ -75,7 +75,7 @@ public:
           transactions_feed_{feed_of(runtime.clock, rpc, change_log_, options_, ClusterChanges::Lag::kAllowed)},
           facts_{runtime, rpc, *retention_segments_, options_},
           retention_{runtime, store_, *retention_segments_, engine_, *share_, *retention_feed_, options_.containers},
-          scaler_{runtime, store_, engine_, options_.scaling, options_.containers},
+          scaler_{runtime, store_, engine_, options_.scaling, options_.containers, options_.pauses_merges},
           watermarks_{runtime, store_,
                       [this] { return reach_stores(runtime_, options_, metadata_.session()).segments; }, *share_},
           service_{runtime, store_, *stores_.segments, engine_, *stores_.topology},

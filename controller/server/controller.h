@@ -64,6 +64,8 @@ struct ControllerOptions {
     std::function<Task<Result<void>>(std::string scope)> drop_groups{};
     // Returns the serialized answer to the action SUBSCRIBERS of kafkaGroups. Empty if this process runs no queues.
     std::function<Task<Result<std::string>>(std::string request)> find_subscribers{};
+    // While this returns true for a stream, it has no automatic merges. May be empty.
+    std::function<bool(const StreamName&)> pauses_merges{};
 };
 
 class Controller {

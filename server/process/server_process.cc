@@ -365,6 +365,9 @@ controller::ControllerOptions ServerProcess::controller_options() {
                                       .epochs_before_head = *settings_.epochs_before_head});
     if (broker_) options.find_subscribers = std::bind_front(&kafka::Broker::find_subscribers, &*broker_);
     if (broker_) options.drop_groups = std::bind_front(&kafka::Broker::drop_scope, &*broker_);
+    options.pauses_merges = [this](const StreamName& in) {
+        return sampler_ && sampler_->has_readers_epochs_behind(in);
+    };
     return options;
 }
 
