@@ -18,6 +18,7 @@
 #include "cli/controller_call.h"
 #include "cli/input/arguments.h"
 #include "cli/input/stream_place.h"
+#include "cli/render/heatmap_view.h"
 #include "cli/render/text_table.h"
 #include "cli/terminal.h"
 #include "common/base/error_reasons.h"
@@ -56,6 +57,7 @@ struct StreamArguments {
     bool if_not_exists = false;
     bool seals_first = false;
     bool with_storage = false;
+    bool with_rates = false;
 };
 
 int print_done(const CommandLine& line, const StreamName& name, const char* what) {
@@ -102,9 +104,11 @@ int list_streams(const CommandLine& line, const StreamArguments& arguments) {
 // Scripts rely on the other layout, which has exact numbers and the id first.
 bool describes_for_person(const CommandLine& line) { return !line.json() && is_terminal(kStandardOutput); }
 
-std::string segment_table(const std::vector<SegmentDescription>& segments, bool for_person) {
+std::string segment_table(const std::vector<SegmentDescription>& segments, bool for_person,
+                          server::SegmentRates rates) {
     std::vector<std::vector<std::string>> rows{{"ID", "EPOCH.NUMBER", "MIN_KEY", "MAX_KEY", "START", "LENGTH"}};
     if (for_person) rows = {{"SEGMENT", "MIN_KEY", "MAX_KEY", "START", "LENGTH", "SIZE"}};
+    if (rates) rows[0].insert(rows[0].end(), {"EVENTS/S", "BYTES/S", "LOAD"});
     for (const SegmentDescription& segment : segments) {
         std::vector<std::string> row{spell_segment(segment.id), spell_exactly(segment.range.low),
                                      spell_exactly(segment.range.high), std::to_string(segment.start_offset),
@@ -114,15 +118,21 @@ std::string segment_table(const std::vector<SegmentDescription>& segments, bool 
         } else {
             row.insert(row.begin(), std::to_string(segment.id.value));
         }
+        if (rates) {
+            const auto& [id, events, bytes, hot] = (*rates)[segment.id];
+            row.insert(row.end(), {short_number(events), for_person ? rounded_size(bytes) : short_number(bytes),
+                                   hot ? "hot" : "-"});
+        }
         rows.push_back(std::move(row));
     }
     return format_table(rows);
 }
 
 int print_description(const CommandLine& line, const StreamName& name, const StreamDescription& stream,
-                      const std::optional<StreamStorage>& storage = std::nullopt, const std::string& copy_of = "") {
+                      const std::optional<StreamStorage>& storage = std::nullopt, const std::string& copy_of = "",
+                      const server::SegmentRates& rates = std::nullopt) {
     if (line.json()) {
-        std::string text = server::description_json(name, stream, storage);
+        std::string text = server::description_json(name, stream, storage, rates);
         if (!copy_of.empty()) {
             Json json = Json::parse(text);
             json["copy_of"] = copy_of;
@@ -155,7 +165,7 @@ int print_description(const CommandLine& line, const StreamName& name, const Str
                 std::to_string(storage->container_dead_bytes) + " dead bytes of long-term storage, which take " +
                 std::to_string(storage->container_stored_bytes) + " bytes";
     }
-    if (!stream.segments.empty()) text += "\n" + segment_table(stream.segments, for_person);
+    if (!stream.segments.empty()) text += "\n" + segment_table(stream.segments, for_person, rates);
     if (stream.topic) text += "\n" + spelled(*stream.topic, stream.segments);
     return print_line(line, text) ? kDone : kFailed;
 }
@@ -183,8 +193,16 @@ int describe_stream(const CommandLine& line, const StreamArguments& arguments) {
             if (!storage && arguments.with_storage) return fail(line, storage.error());
             if (storage) stored = *storage;
         }
+        server::SegmentRates rates;
+        if (arguments.with_rates || describes_for_person(line)) {
+            const auto reply = call_controller(line, cluster::kRatesMethod,
+                                               encode(cluster::RatesRequest{.stream = name.to_string()}), "rates");
+            const auto known = reply ? cluster::decode_segment_rates(*reply, name) : reply.error();
+            if (!known && arguments.with_rates) return fail(line, known.error());
+            if (known && (arguments.with_rates || !known->empty())) rates = *known;
+        }
         const Result<std::string> source = source_of_copy(line, name);
-        return print_description(line, name, *description, stored, source ? *source : "");
+        return print_description(line, name, *description, stored, source ? *source : "", rates);
     });
 }
 
@@ -400,12 +418,15 @@ void add_stream_commands(CLI::App& root, CommandLine& line) {
                          "Examples:\n  millrace stream list\n  millrace stream list logs --output json", list_streams);
     add_text_option(*list, "SCOPE", arguments->list.scope, "List only this scope");
     add_long_flag(*list, arguments->list);
-    add("describe", "Show a stream's state, size and segments",
-        "Examples:\n  millrace stream describe logs/dpkg\n"
-        "  millrace stream describe logs/dpkg --output json | jq '.segments[].id'",
-        describe_stream)
-        ->add_flag("--storage", arguments->with_storage,
-                   "Show live and dead bytes also in a pipe, a file or JSON; asks every segment that the stream keeps");
+    CLI::App* describe = add("describe", "Show a stream's state, size and segments",
+                             "Examples:\n  millrace stream describe logs/dpkg\n"
+                             "  millrace stream describe logs/dpkg --output json | jq '.segments[].id'",
+                             describe_stream);
+    describe->add_flag("--rates", arguments->with_rates,
+                       "Show each segment's write rate, and mark a hot one, also in a pipe, a file or JSON");
+    describe->add_flag(
+        "--storage", arguments->with_storage,
+        "Show live and dead bytes also in a pipe, a file or JSON; asks every segment that the stream keeps");
 
     CLI::App* scale =
         add("scale", "Change the number of segments, or split or merge some of them",

@@ -15,9 +15,11 @@
 #include "cli/render/heatmap_view.h"
 #include "cli/render/text_table.h"
 #include "common/base/text.h"
+#include "common/model/segment_words.h"
 #include "server/frontend/json_text.h"
 #include "server/frontend/kafka_groups.h"
 #include "server/frontend/status_json.h"
+#include "server/frontend/stream_json.h"
 
 namespace millrace::cli {
 namespace {
@@ -83,6 +85,24 @@ TopSection stream_section(const TopView& view, const TopFrame& frame) {
     return section;
 }
 
+// A hot segment must stay in the picture, even if its stream is a quiet one.
+TopSection segment_section(const cluster::Rates& rates, const TopFrame& frame) {
+    std::vector<std::pair<const StreamName*, cluster::Rates::Segment>> all;
+    for (const auto& one : rates.streams) {
+        for (std::size_t i = 0; one.segments > 1 && i < one.busy.size(); ++i)
+            all.emplace_back(&one.stream, one.busy[i]);
+    }
+    std::ranges::sort(all, std::greater{},
+                      [](const auto& one) { return std::pair{one.second.hot, one.second.bytes_per_second}; });
+    TopSection section{{{"SEGMENT", "OF STREAM", "EVENTS/S", "BYTES/S", "LOAD"}}, {}};
+    for (const auto& [stream, one] : all) {
+        if (section.rows() == frame.rows) break;
+        section.table.push_back({spell_segment(one.id), stream->to_string(), short_number(one.events_per_second),
+                                 top_bytes(one.bytes_per_second, frame), one.hot ? "hot" : "-"});
+    }
+    return section;
+}
+
 TopSection group_section(const TopView& view, const TopFrame& frame) {
     TopSection section{{{"GROUP", "UNREAD BYTES", "READERS"}}, {}};
     for (const auto& [name, lag] : by_lag(view, frame.rows)) {
@@ -142,6 +162,8 @@ std::string draw_top(const TopView& view, const TopFrame& frame) {
     std::vector<TopSection> sections{node_section(view), stream_section(view, frame), group_section(view, frame)};
     if (TopSection kafka = kafka_section(view.kafka_groups, frame); kafka.lines() > 1)
         sections.push_back(std::move(kafka));
+    if (TopSection segments = view.rates ? segment_section(*view.rates, frame) : TopSection{}; segments.rows() > 0)
+        sections.push_back(std::move(segments));
     const auto height = [&] {
         std::size_t lines = 1;
         for (const TopSection& section : sections) lines += section.lines();
@@ -184,6 +206,8 @@ std::string top_as_json(const TopView& view, std::size_t rows) {
                                    {"events_per_second", std::round(one.events_per_second * 1000) / 1000},
                                    {"bytes_per_second", std::round(one.bytes_per_second * 1000) / 1000},
                                    {"segments", one.segments}});
+        for (const cluster::Rates::Segment& segment : one.busy)
+            json["streams"].back()["busy_segments"].emplace_back(server::to_json(segment))["id"] = segment.id.value;
     }
     for (const auto& [name, lag] : by_lag(view, rows)) {
         json["groups"].push_back({{"scope", name.scope},

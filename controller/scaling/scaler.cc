@@ -273,10 +273,15 @@ cluster::Rates Scaler::rates() const {
         if (watched.reported_at < fresh_from) continue;
         cluster::Rates::Stream stream{.stream = name};
         for (const cluster::Heatmap::Band& band : watched.load.rates()) {
+            if (band.bytes_per_second > 0) {
+                stream.busy.push_back({watched.load.segment(stream.segments), double{band.events_per_second},
+                                       double{band.bytes_per_second}});
+            }
             stream.events_per_second += double{band.events_per_second};
             stream.bytes_per_second += double{band.bytes_per_second};
             ++stream.segments;
         }
+        cluster::mark_hot_segment(stream);
         if (stream.bytes_per_second > 0) rates.streams.push_back(std::move(stream));
     }
     return rates;

@@ -129,6 +129,8 @@ Task<Result<std::string>> RatesGatherer::gather(Runtime runtime, rpc::Rpc& rpc, 
         if (!theirs_.complete) rates.complete = false;
         rates.streams.insert(rates.streams.end(), theirs_.streams.begin(), theirs_.streams.end());
     }
+    if (!request.stream.empty())
+        std::erase_if(rates.streams, [&](const auto& one) { return one.stream.to_string() != request.stream; });
     cluster::sort_by_rate(rates.streams);
     if (!others.empty()) {
         // For a moment after a stream has moved, two controllers report it.

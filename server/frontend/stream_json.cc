@@ -11,6 +11,8 @@
 namespace millrace::server {
 namespace {
 
+double rounded(double rate) { return std::round(rate * 1000) / 1000; }
+
 nlohmann::ordered_json topic_json(const TopicDescription& topic) {
     using Json = nlohmann::ordered_json;
     auto partitions = Json::array();
@@ -62,8 +64,14 @@ nlohmann::ordered_json to_json(const StreamStorage& storage) {
             {"container_dead_bytes", storage.container_dead_bytes}};
 }
 
+nlohmann::ordered_json to_json(const cluster::Rates::Segment& rates) {
+    return {{"events_per_second", rounded(rates.events_per_second)},
+            {"bytes_per_second", rounded(rates.bytes_per_second)},
+            {"hot", rates.hot}};
+}
+
 std::string description_json(const StreamName& name, const StreamDescription& stream,
-                             const std::optional<StreamStorage>& storage) {
+                             const std::optional<StreamStorage>& storage, SegmentRates rates) {
     auto segments = nlohmann::ordered_json::array();
     for (const SegmentDescription& segment : stream.segments) {
         segments.push_back({{"id", segment.id.value},
@@ -71,6 +79,7 @@ std::string description_json(const StreamName& name, const StreamDescription& st
                             {"max_key", segment.range.high},
                             {"start_offset", segment.start_offset},
                             {"length", segment.length}});
+        if (rates) segments.back().update(to_json((*rates)[segment.id]));
     }
     const StreamConfig& config = stream.config;
     nlohmann::ordered_json json{{"scope", name.scope},
@@ -89,7 +98,6 @@ std::string description_json(const StreamName& name, const StreamDescription& st
 
 std::string heatmap_json(const StreamName& name, const ScalingPolicy& policy,
                          const std::vector<cluster::Heatmap::Column>& heatmap) {
-    const auto rounded = [](double rate) { return std::round(rate * 1000) / 1000; };
     auto columns = nlohmann::ordered_json::array();
     for (const cluster::Heatmap::Column& column : heatmap) {
         auto bands = nlohmann::ordered_json::array();

@@ -10,6 +10,7 @@
 #include <nlohmann/json_fwd.hpp>
 
 #include "common/load/heatmap.h"
+#include "common/load/rates.h"
 #include "millrace/stream_manager.h"
 
 namespace millrace::server {
@@ -22,8 +23,12 @@ nlohmann::ordered_json to_json(const RetentionPolicy& policy);
 
 nlohmann::ordered_json to_json(const StreamStorage& storage);
 
+nlohmann::ordered_json to_json(const cluster::Rates::Segment& rates);
+
+using SegmentRates = std::optional<std::map<SegmentId, cluster::Rates::Segment>>;
 std::string description_json(const StreamName& name, const StreamDescription& stream,
-                             const std::optional<StreamStorage>& storage = std::nullopt);
+                             const std::optional<StreamStorage>& storage = std::nullopt,
+                             SegmentRates rates = std::nullopt);
 std::string heatmap_json(const StreamName& name, const ScalingPolicy& policy,
                          const std::vector<cluster::Heatmap::Column>& heatmap);
 

@@ -17,6 +17,7 @@
 #include "server/rest/openapi.h"
 #include "server/rest/pravega_config.h"
 #include "server/rest/routes.h"
+#include "server/rest/transfer.h"
 #include "server/security/http_guard.h"
 
 namespace millrace::server::rest {
@@ -109,7 +110,14 @@ Answer describe_stream(Call& call) {
     client::StreamAdmin admin{call.client};
     MR_CO_TRY(const StreamDescription description, co_await admin.describe(call.stream()));
     MR_CO_TRY(const pb::StreamConfig config, co_await stored_config(call.client.controller, call.stream()));
-    std::string text = description_json(call.stream(), description);
+    MR_CO_TRY(const bool with_rates, flag_in(call, "rates"));
+    SegmentRates rates;
+    if (with_rates) {
+        const std::string request = encode(cluster::RatesRequest{.stream = call.stream().to_string()});
+        MR_CO_TRY(const auto reply, co_await call.client.controller.call(std::string{cluster::kRatesMethod}, request));
+        if (auto known = cluster::decode_segment_rates(reply, call.stream())) rates = std::move(*known);
+    }
+    std::string text = description_json(call.stream(), description, std::nullopt, std::move(rates));
     const std::string source = proto::added_text(config, proto::kCopyOfField);
     if (source.empty()) co_return json_text_reply(std::move(text));
     Json json = Json::parse(text);

@@ -43,7 +43,7 @@ constexpr Route kRoutes[] = {
     {"GET", "/api/v1/node/latency", get_node_latency},
     {"GET", "/api/v1/node/space", get_node_space},
     {"GET", "/api/v1/streams", search_streams, "scope search sort sizes tags recent offset limit"},
-    {"GET", "/api/v1/streams/{scope}/{stream}", describe_stream},
+    {"GET", "/api/v1/streams/{scope}/{stream}", describe_stream, "rates"},
     {"GET", "/api/v1/streams/{scope}/{stream}/history", get_history, "epochs"},
     {"GET", "/api/v1/streams/{scope}/{stream}/storage", get_storage},
     {"GET", "/api/v1/streams/{scope}/{stream}/older-events", get_older_events,

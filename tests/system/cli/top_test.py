@@ -43,7 +43,7 @@ class TopTest(ShellTest):
 
         text = "\n".join(self.lines(*ONCE, "--rows", "1"))
         self.assertRegex(text, r"\A[ -~\n]*\Z")
-        self.assertRegex(text, r"GROUP +UNREAD BYTES +READERS\ns/remote +[\d.]+[kM] +0\Z")
+        self.assertRegex(text, r"GROUP +UNREAD BYTES +READERS\ns/remote +[\d.]+[kM] +0(\Z|\n\nSEGMENT .*\n.*\Z)")
 
     def test_the_picture_fits_a_small_terminal(self):
         for number in range(8):
