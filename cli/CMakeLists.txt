@@ -10,7 +10,7 @@ millrace_library(cli
     bench/null_server.cc client_login.cc client_profile.cc command.cc command_tree.cc commands.cc commands/admin.cc
     commands/bench.cc commands/bookmark.cc
     commands/cluster_command.cc commands/completion_command.cc commands/flink_command.cc
-    commands/group.cc commands/kafka_group.cc commands/listing.cc
+    commands/group.cc commands/group_skip.cc commands/kafka_group.cc commands/listing.cc
     commands/metrics_command.cc commands/migrate_commands.cc commands/mirror_command.cc commands/mirror_kafka.cc
     commands/read.cc commands/reader_lock.cc
     commands/schema.cc commands/scope.cc

@@ -9,8 +9,8 @@ millrace_library(client
     control/controller_list.cc control/controllers.cc group/balance.cc group/bookmarking.cc group/calls.cc
     group/codec.cc group/config.cc group/duties.cc group/feed.cc group/frontier.cc group/group_admin.cc
     group/group_history.cc group/group_manager.cc group/group_reader.cc group/inbox.cc group/leases.cc
-    group/lost_streams.cc group/member.cc group/plan.cc group/replay_limits.cc group/replica.cc group/start_notes.cc
-    group/state.cc
+    group/lost_streams.cc group/member.cc group/plan.cc group/replay_limits.cc group/replica.cc group/skips.cc
+    group/start_notes.cc group/state.cc
     group/time_windows.cc group/versioned.cc keyed/slot_format.cc keyed/state_table.cc keyed/state_worker.cc
     keyed/worker_core.cc queue/queue_calls.cc queue/verdicts.cc
     reader/consumer.cc reader/event_reader.cc

@@ -422,6 +422,7 @@ void add_group_commands(CLI::App& root, CommandLine& line) {
         ->type_name("FILE")
         ->excludes(to);
 
+    add_group_skip_command(*group, line);
     add("remove-reader", &GroupCommand::remove_reader, "Give a dead reader's segments to the other readers",
         "The readers of Pravega's Java client need this; the group's live readers replace other dead ones.\n"
         "Examples:\n  millrace group remove-reader logs/indexer worker-3")

@@ -4,7 +4,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "client/group/skips.h"
 #include "client/reader/run_cutter.h"
+#include "common/base/crc32c.h"
 
 namespace millrace::client::group {
 
@@ -41,6 +43,11 @@ std::vector<std::shared_ptr<Lane>> Inbox::assign(const Offsets& held, const Stat
         lanes_.emplace(segment, added.back());
     }
     return added;
+}
+
+void Inbox::follow_skips(const State& state) {
+    const MutexLock lock{mutex_};
+    for (const auto& [segment, lane] : lanes_) lane->skipped = skipped_in(state, segment);
 }
 
 void Inbox::push(std::shared_ptr<Lane> lane, Item item) {
@@ -179,16 +186,17 @@ std::optional<Result<GroupReader::Next>> Inbox::poll(Millis uptime) {
         at_checkpoint_ = finished();
         post(executor_, progressed_);
     }
+    return take_item();
+}
+
+std::optional<Result<GroupReader::Next>> Inbox::take_item() {
+    using Outcome = GroupReader::Outcome;
     for (; !items_.empty(); items_.pop_front()) {
         const auto* const gap = std::get_if<Gap>(&items_.front().second);
         if (gap == nullptr || gap->error) break;
         pass_gap(items_.front().first, gap->resume_at);
     }
-    if (items_.empty()) return Next{at_end_ ? Outcome::kEndOfStream : Outcome::kTimedOut};
-    return take_item();
-}
-
-std::optional<Result<GroupReader::Next>> Inbox::take_item() {
+    if (items_.empty()) return GroupReader::Next{at_end_ ? Outcome::kEndOfStream : Outcome::kTimedOut};
     if (std::holds_alternative<Bytes>(items_.front().second)) return take_event();
     if (const auto* error = std::get_if<Error>(&items_.front().second)) return take_failure(*error);
     auto [lane, item] = std::move(items_.front());
@@ -219,14 +227,22 @@ std::optional<Result<GroupReader::Next>> Inbox::take_event() {
         GroupReader::Next{GroupReader::Outcome::kEvent, {{}, lane->segment.id, lane->returned}, lane->stream}};
     Event& event = (*next)->event;
     const std::size_t size = take_frame(run, 0, event);
-    advance(lane, event.offset + positions_of(event));
-    (*next)->end_offset = lane->event_end = lane->returned;
+    // After a loss of events, another one may have the offset.
+    const auto note = lane->skipped.find(event.offset);
+    const bool is_skipped = note != lane->skipped.end() && note->second == crc32c(event.payload.view());
+    if (is_skipped) {
+        pass_gap(lane, event.offset + positions_of(event));
+    } else {
+        advance(lane, event.offset + positions_of(event));
+        (*next)->end_offset = lane->event_end = lane->returned;
+    }
     lane->buffered_bytes -= size;
     run = run.slice(size);
     if (run.empty()) {
         if (std::exchange(lane->full, false)) post(executor_, [lane] { lane->room.notify_all(); });
         items_.pop_front();
     }
+    if (is_skipped) next = take_item();
     return next;
 }
 

@@ -34,6 +34,7 @@ struct Lane {
     std::int64_t finished;
     std::size_t buffered_bytes = 0;
     std::int64_t event_end = 0;  // of the last returned event; only gaps lie between it and `returned`
+    std::map<std::int64_t, std::uint32_t> skipped;  // see skipped_in()
     bool full = false;
     bool is_announced = false;  // the application has heard that it has the segment, and not yet that it leaves
 
@@ -72,6 +73,8 @@ public:
 
     // Drops the lanes that are not in `held`, and returns the newly created ones.
     std::vector<std::shared_ptr<Lane>> assign(const Offsets& held, const State* state = nullptr);
+    // Adopts the state's skipped events, also for those that the lanes have buffered.
+    void follow_skips(const State& state);
     void push(std::shared_ptr<Lane> lane, Item item);
     enum class Demand : std::uint8_t { kMore, kFull, kNone };
     // After kFull, wait on the lane's `room` signal for a change.

@@ -195,6 +195,7 @@ Result<Updates> Member::plan_inside() {
     if (inbox_.failure()) leaving_ = true;
     namesake_heartbeats_.clear();
     feed_.assign(state.assigned.at(name()));
+    inbox_.follow_skips(state);
     const auto checkpoints = state.checkpoints.waiting_for(name());
     inbox_.announce(checkpoints.empty() ? std::nullopt : std::optional{checkpoints.front()});
     if (now >= settle_at_) {

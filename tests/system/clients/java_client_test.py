@@ -549,6 +549,20 @@ class GroupCase(JavaTest):
         judge(history.path)
 
 
+class SkipTest(GroupCase):
+    def test_a_reader_passes_a_skipped_event(self):
+        self.begin_group(self.server().controller)
+        self.create_stream(self.controller)
+        self.connect(self.controller)
+        self.java.do("write", STREAM, "key", "a", "bad", "b", "end")
+        self.cli("group", "create", "s/g", STREAM)
+        for place in ("0.0@9", "0.0@29"):
+            self.cli("group", "skip", "s/g", place)
+        self.java.do("join", self.out, "java", 600)
+        wait_for(lambda: json.loads(self.cli("group", "describe", "s/g", "-o", "json"))["unread_bytes"] == 0, "the end")
+        self.assertEqual([line["payload"] for line in self.lines() if "payload" in line], ["a", "b"])
+
+
 class MixedGroupTest(GroupCase, SecureCase):
     def start_group(self, *options):
         """The Java readers have only the permissions that docs/operate/permissions.md names."""

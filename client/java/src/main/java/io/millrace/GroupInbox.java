@@ -17,6 +17,9 @@ import java.util.TreeMap;
 import java.util.TreeSet;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+import java.util.zip.CRC32C;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -66,6 +69,8 @@ final class GroupInbox {
         long returned;
         long finished;
         List<Successor> successors = List.of();
+        /** The checksums of the events that the group skips, by offset. */
+        Map<Long, Long> skipped = Map.of();
 
         Lane(GroupSegment segment, GroupUpdate.Range range, SegmentFetcher fetcher, long offset) {
             this.range = range;
@@ -81,6 +86,8 @@ final class GroupInbox {
             Lane lane,
             SegmentReader.@Nullable Item item,
             @Nullable MillraceException failure) {}
+
+    private static final Pattern SKIP = Pattern.compile("(\\d{1,18})~(\\d{1,10})");
 
     private final Core core;
     private final Runnable progressed;
@@ -155,6 +162,7 @@ final class GroupInbox {
             added.add(new Lane(segment, state.rangeOf(segment), fetcher, offset));
         });
         added.forEach(lane -> lanes.put(lane.segment, lane));
+        lanes.forEach((segment, lane) -> lane.skipped = skippedIn(state, segment));
         added.forEach(this::fetch);
         if (!announcesMoves || added.isEmpty()) return;
         arriving.addAll(added);
@@ -412,13 +420,37 @@ final class GroupInbox {
         return takeEvent(lane, (SegmentReader.Events) Objects.requireNonNull(next.item));
     }
 
-    private Event takeEvent(Lane lane, SegmentReader.Events run) {
+    private @Nullable Object takeEvent(Lane lane, SegmentReader.Events run) {
         Event event = run.next();
         if (lane.returned == lane.finished) unsettled.add(lane);
+        // After a loss of events, another one may have the offset.
+        Long checksum = lane.skipped.isEmpty() ? null : lane.skipped.get(event.offset());
+        if (checksum != null && checksum == checksumOf(event)) {
+            lane.returned = run.offset();
+            return take(System.nanoTime());
+        }
         inHand = lane;
         inHandOffset = lane.returned;
         lane.returned = run.offset();
         return event;
+    }
+
+    /** docs/formats/reader-group.md, "Skipped events", describes these entries. */
+    private static Map<Long, Long> skippedIn(GroupState state, GroupSegment segment) {
+        String prefix = "#skip." + segment.stream() + "/" + segment.id().value() + "@";
+        Map<Long, Long> skipped = new TreeMap<>();
+        for (String note :
+                state.distances.subMap(prefix, prefix + Character.MAX_VALUE).keySet()) {
+            Matcher parts = SKIP.matcher(note.substring(prefix.length()));
+            if (parts.matches()) skipped.put(Long.valueOf(parts.group(1)), Long.valueOf(parts.group(2)));
+        }
+        return skipped;
+    }
+
+    private static long checksumOf(Event event) {
+        CRC32C checksum = new CRC32C();
+        checksum.update(event.payload());
+        return checksum.getValue();
     }
 
     /** The member then stores the position and leaves, so that a failed reader does not block its group. */
