@@ -16,7 +16,7 @@ millrace_library(cli
     commands/schema.cc commands/scope.cc
     commands/secrets_command.cc commands/servers.cc commands/settings_command.cc commands/stream.cc
     commands/stream_epochs.cc commands/stream_heatmap.cc commands/stream_policy.cc commands/stream_scale.cc
-    commands/stream_topic.cc commands/stream_truncate.cc
+    commands/stream_keys.cc commands/stream_topic.cc commands/stream_truncate.cc
     commands/table.cc commands/top_command.cc commands/transaction.cc commands/user_command.cc
     commands/user_command_io.cc commands/version_command.cc commands/wire_check.cc
     commands/work.cc commands/write.cc completion.cc
@@ -28,7 +28,7 @@ millrace_library(cli
     render/event_printer.cc render/group_description.cc render/heatmap_svg.cc render/heatmap_text.cc
     render/heatmap_view.cc render/recovery_report.cc render/saved_file.cc render/table_entries.cc render/text_table.cc
     render/top_view.cc render/write_progress.cc run.cc settings_options.cc terminal.cc transfer/acknowledgements.cc
-    transfer/atomic_write.cc transfer/group_read.cc transfer/last_events.cc transfer/outage.cc
+    transfer/atomic_write.cc transfer/group_read.cc transfer/key_events.cc transfer/last_events.cc transfer/outage.cc
     transfer/program_output.cc transfer/queue_watch.cc transfer/queue_work.cc transfer/stream_read.cc
     transfer/stream_write.cc transfer/write_run.cc
   USES access auth base bookie client cluster config controller events frontend http http_client inspect keyvalue_rocksdb limits load log

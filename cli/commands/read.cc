@@ -64,11 +64,22 @@ void add_read_command(CLI::App& root, CommandLine& line) {
                                          "group's position; a missing group is created at --from")
                              ->type_name("NAME")
                              ->excludes(until, save, last);
-    add_text_option(*read, "--bookmark", arguments->bookmark,
-                    "Continue at this bookmark, and move it once a second and on exit; a new one starts at --from. A "
-                    "program that has it open can commit no more")
-        ->type_name("NAME")
-        ->excludes(group, save);
+    CLI::Option* bookmark =
+        add_text_option(
+            *read, "--bookmark", arguments->bookmark,
+            "Continue at this bookmark, and move it once a second and on exit; a new one starts at --from. A "
+            "program that has it open can commit no more")
+            ->type_name("NAME")
+            ->excludes(group, save);
+    add_text_option(
+        *read, "--key", arguments->key,
+        "Print only a topic's records with this key. Other streams store no keys, so all events of the key's "
+        "segments appear")
+        ->type_name("KEY")
+        ->excludes(group, bookmark, save, last);
+    add_text_option(*read, "--segment", arguments->segment, "Read only this segment")
+        ->type_name("ID")
+        ->excludes(group, bookmark, save, last, follow);
     read->add_option("--reader", arguments->reader, "This reader's name in the group; random by default")
         ->type_name("NAME")
         ->needs(group);
@@ -96,6 +107,7 @@ void add_read_command(CLI::App& root, CommandLine& line) {
         "  millrace read logs/dpkg --from tail --follow\n"
         "  millrace read logs/dpkg --last 10 -f\n"
         "  millrace read logs/dpkg --since 2h --until 1h\n"
+        "  millrace read shop/orders --key customer-7 --since 1d\n"
         "  millrace read shop/orders --decode --schema-version latest\n"
         "  millrace read logs/dpkg --group indexer --follow\n"
         "  millrace read logs/dpkg --bookmark archiver >> archive\n"

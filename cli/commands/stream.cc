@@ -486,6 +486,7 @@ void add_stream_commands(CLI::App& root, CommandLine& line) {
         ->add_flag("--seal", arguments->seals_first, "Seal the stream first; its writers fail");
     add_stream_epochs_command(*stream, line);
     add_stream_heatmap_command(*stream, line);
+    add_stream_key_commands(*stream, line);
 }
 
 }  // namespace millrace::cli

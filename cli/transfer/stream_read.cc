@@ -6,12 +6,14 @@
 #include <optional>
 #include <string>
 
+#include "cli/input/arguments.h"
 #include "cli/input/stream_place.h"
 #include "cli/registry_call.h"
 #include "cli/render/decoded_events.h"
 #include "cli/render/event_printer.h"
 #include "cli/render/saved_file.h"
 #include "cli/transfer/group_read.h"
+#include "cli/transfer/key_events.h"
 #include "cli/transfer/last_events.h"
 #include "cli/transfer/skipped_events.h"
 #include "common/base/error_reasons.h"
@@ -26,6 +28,7 @@ struct ReadSpan {
     StreamName stream;
     StreamPlace from;
     StreamPlace until;
+    EventChoice choice;
 };
 
 // How long each loop iteration waits for an event. This bounds the delay in noticing a stop signal or a closed pipe.
@@ -152,7 +155,9 @@ int read_alone(const CommandLine& line, const ReadArguments& arguments, const Re
             is_from_oldest = false;
         }
     }
-    auto reader = (*client)->create_reader(span.stream, *options);
+    auto reader = span.choice.key || span.choice.segment
+                      ? create_chosen_reader(line, **client, span.stream, span.choice, *options)
+                      : (*client)->create_reader(span.stream, *options);
     if (!reader && bookmark && reader.error().is(ErrorCode::kFailedPrecondition)) {
         return fail(
             line, {reader.error().code(), reader.error().detail() + ". To start again, run 'millrace bookmark delete " +
@@ -192,6 +197,10 @@ Result<ReadSpan> parse_span(const CommandLine& line, const ReadArguments& argume
         MR_TRY(span.from.time, parse_time_option(line, "--since", *arguments.since));
     }
     MR_TRY(span.until, parse_place(line, "--until", arguments.until, span.stream));
+    span.choice.key = arguments.key;
+    if (arguments.segment) {
+        MR_TRY(span.choice.segment, parse_segment_id(*arguments.segment));
+    }
     if (span.from.time && span.until.time && *span.until.time < *span.from.time) {
         return Error{ErrorCode::kInvalidArgument, "--until " + arguments.until + " lies before the start"};
     }

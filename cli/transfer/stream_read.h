@@ -25,6 +25,8 @@ struct ReadArguments {
     std::optional<std::string> group;
     std::string reader;
     std::optional<std::string> bookmark;
+    std::optional<std::string> key;
+    std::optional<std::string> segment;
     bool decode = false;
     std::optional<std::string> schema_version;
     schema::DecodeOptions decoding;
