@@ -68,11 +68,16 @@ Answer get_open_api(Call&) {
 }
 
 Answer who_am_i(Call& call) {
-    co_return json_reply({{"user", call.caller ? Json(call.caller->name()) : Json{}},
-                          {"administrator", !call.caller || call.caller->administrator()},
-                          {"security", call.caller.has_value()},
-                          {"version", kVersion},
-                          {"time_ms", call.now_ms()}});
+    const auto updates = [](const auth::Rule& rule) {
+        return rule.permission == Permission::kReadUpdate && rule.pattern.find("/reader-group:") == std::string::npos;
+    };
+    co_return json_reply(
+        {{"user", call.caller ? Json(call.caller->name()) : Json{}},
+         {"administrator", !call.caller || call.caller->administrator()},
+         {"may_create", !call.caller || !call.caller->user || std::ranges::any_of(call.caller->user->rules, updates)},
+         {"security", call.caller.has_value()},
+         {"version", kVersion},
+         {"time_ms", call.now_ms()}});
 }
 
 Answer get_cluster(Call& call) {

@@ -39,6 +39,7 @@ constexpr Route kRoutes[] = {
     {"DELETE", "/v1/scopes/{scope}/readergroups/{group}", delete_reader_group},
     {"GET", "/api/v1/openapi.yaml", get_open_api},
     {"GET", "/api/v1/whoami", who_am_i},
+    {"GET", "/api/v1/permissions/{scope}", get_permissions, "stream group kafka_group"},
     {"GET", "/api/v1/cluster", get_cluster},
     {"GET", "/api/v1/node/latency", get_node_latency},
     {"GET", "/api/v1/node/space", get_node_space},

@@ -47,6 +47,9 @@ Answer list_reader_groups(Call& call);
 Answer get_reader_group(Call& call);
 Answer delete_reader_group(Call& call);
 
+// permission_routes.cc
+Answer get_permissions(Call& call);
+
 // own_routes.cc
 Answer get_open_api(Call& call);
 Answer who_am_i(Call& call);

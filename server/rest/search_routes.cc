@@ -106,14 +106,15 @@ struct Paging {
 };
 
 // Returns the groups that read `stream`, which is "SCOPE/STREAM".
+// Leaves out the groups that the caller may not describe. `stream` is empty for any.
 Task<Result<std::vector<GroupName>>> groups_that_read(Call& call, std::vector<GroupName> groups, std::string stream) {
-    MR_CO_TRY(const StreamName wanted, StreamName::parse(stream));
+    MR_CO_TRY(const StreamName wanted, stream.empty() ? StreamName{} : StreamName::parse(stream));
     client::group::GroupAdmin admin{call.client};
     std::vector<GroupName> readers;
     const auto check = [&](std::size_t i) -> Task<Result<void>> {
         const Result<GroupConfig> config = co_await admin.configuration(groups[i]);
         if (!config && !is_hidden(config.error())) co_return config.error();
-        if (config && std::ranges::count(config->streams, wanted, &GroupStream::stream) > 0)
+        if (config && (stream.empty() || std::ranges::count(config->streams, wanted, &GroupStream::stream) > 0))
             readers.push_back(groups[i]);
         co_return ok();
     };
@@ -229,7 +230,7 @@ Answer search_groups(Call& call) {
     const std::string search = lower_case(call.text("search"));
     std::erase_if(
         names, [&](const GroupName& name) { return lower_case(name.to_string()).find(search) == std::string::npos; });
-    if (!call.text("stream").empty()) {
+    if (!call.text("stream").empty() || (call.caller && !call.caller->administrator())) {
         MR_CO_TRY(names, co_await groups_that_read(call, names, call.text("stream")));
     }
     const std::span<const GroupName> page = paging.page_of(names);

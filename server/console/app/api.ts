@@ -7,9 +7,15 @@ import { call, download } from "./http";
 export interface Session {
   user: string | null;
   administrator: boolean;
+  may_create: boolean;
   security: boolean;
   version: string;
   time_ms: number;
+}
+
+export interface Permissions {
+  change: boolean;
+  append?: boolean;
 }
 
 export interface ClusterNode {
@@ -85,7 +91,8 @@ export interface Keys {
   max_key: number;
 }
 
-export interface Segment extends Keys {
+export interface Segment extends Keys, Partial<Rates> {
+  hot?: boolean;
   id: number;
   start_offset: number;
   length: number;
@@ -107,6 +114,8 @@ export interface Storage {
 }
 
 export interface Stream extends StreamName {
+  /** The console adds this. */
+  may?: Permissions;
   state: "active" | "sealed";
   epoch: number;
   min_segments: number;
@@ -224,6 +233,7 @@ export interface Group extends GroupName {
   unread_bytes: number;
   streams: { stream: string; unread_bytes: number; deleted: boolean }[];
   readers: { name: string; sends_heartbeats: boolean; segments: GroupSegment[] }[];
+  usable_readers: number;
   unassigned: GroupSegment[];
 }
 
@@ -360,6 +370,7 @@ async function subjectOf(name: StreamName): Promise<string> {
 
 export const api = {
   session: () => get<Session>("api/v1/whoami"),
+  permissions: (scope: string, query: Query) => get<Permissions>(`api/v1/permissions/${inPath(scope)}`, query),
   cluster: () => get<Cluster>("api/v1/cluster"),
   troubles: () => get<Record<string, string>>("v1/health/details"),
   latency: () => get<Latency>("api/v1/node/latency"),
@@ -371,7 +382,7 @@ export const api = {
   kafkaGroups: (query: Query) =>
     get<{ total: number; groups: KafkaGroup[]; troubles: string[] }>("api/v1/kafka-groups", query),
   kafkaGroup: (name: GroupName) => call<KafkaGroupDetails>("GET", ofKafkaGroup(name)),
-  stream: (name: StreamName) => get<Stream>(own(name)),
+  stream: (name: StreamName) => get<Stream>(own(name), { rates: "true" }),
   storage: (name: StreamName) => get<Storage>(`${own(name)}/storage`),
   history: (name: StreamName, epochs: number) => get<History>(`${own(name)}/history`, { epochs }),
   heatmap: (name: StreamName, query: Query) =>

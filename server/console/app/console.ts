@@ -46,11 +46,19 @@ function applyTheme(choice?: "light" | "dark"): void {
   showFrame();
 }
 
-function logOut(): void {
-  shown.abort();
+function showLogin(reason: string): void {
+  session = undefined;
   forgetCredentials();
-  // The reload drops every trace of the data.
-  location.reload();
+  show(() => loginPage(reason, begin));
+  main.querySelector("input")?.focus();
+}
+
+async function logOut(): Promise<void> {
+  toasts.replaceChildren();
+  showLogin("You are logged out.");
+  // A reload drops every trace of the data. Without a server, it would end on the browser's error page.
+  const page = await fetch(".", { cache: "no-store" }).catch(() => undefined);
+  if (page?.ok && !session) location.reload();
 }
 
 function showFrame(): void {
@@ -121,13 +129,9 @@ function begin(current: Session): void {
 }
 
 connection.addEventListener("change", showFrame);
-connection.addEventListener("unauthenticated", () => {
-  const reason = session ? "The server no longer accepts your login." : "This server has security on.";
-  session = undefined;
-  forgetCredentials();
-  show(() => loginPage(reason, begin));
-  main.querySelector("input")?.focus();
-});
+connection.addEventListener("unauthenticated", () =>
+  showLogin(session ? "The server no longer accepts your login." : "This server has security on."),
+);
 addEventListener("hashchange", () => session && show(pageAtAddress));
 prefersDark.addEventListener("change", () => applyTheme());
 document.addEventListener("keydown", (event) => {

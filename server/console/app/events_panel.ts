@@ -2,7 +2,6 @@
 //
 // The event browser: pages from either end of a stream or from a time, a filter, and following the tail.
 
-import { writeEvent } from "./actions";
 import { api, fullName, type StoredEvent, type StreamName, segmentName } from "./api";
 import { textInput } from "./dialog";
 import { h, render } from "./dom";
@@ -13,18 +12,7 @@ import { connection, isOffline, poll } from "./poll";
 import { keyCell, keyFilter, recordDetails } from "./record_fields";
 import { remember, remembered } from "./route";
 import type { SegmentChoice } from "./segment_choice";
-import {
-  badge,
-  button,
-  type Column,
-  choice,
-  empty,
-  PAGE_ROWS,
-  problem,
-  searchInput,
-  stepButton,
-  table,
-} from "./widgets";
+import { badge, type Column, choice, empty, PAGE_ROWS, problem, searchInput, stepButton, table } from "./widgets";
 
 const STARTS: [string, string][] = [
   ["newest", "Newest"],
@@ -33,7 +21,7 @@ const STARTS: [string, string][] = [
   ["before", "Up to a time"],
 ];
 
-export function eventsPanel(signal: AbortSignal, name: StreamName, segment: SegmentChoice): HTMLElement {
+export function eventsPanel(signal: AbortSignal, name: StreamName, segment: SegmentChoice, write: Node): HTMLElement {
   const content = h("div", { class: "events" });
   const footer = h("div", { class: "pager" });
   const payloads = new Payloads(() => show());
@@ -101,7 +89,19 @@ export function eventsPanel(signal: AbortSignal, name: StreamName, segment: Segm
     },
   ];
   const topicColumns: Column<StoredEvent>[] = [
-    ...columns.slice(0, 1),
+    {
+      title: "Time",
+      // A phone has no room for the next two columns.
+      cell: (event) => [
+        columns[0]?.cell(event),
+        !!event.record &&
+          h(
+            "small",
+            { class: "narrow" },
+            `partition\u00a0${event.record.partition} offset\u00a0${count(event.record.offset)}`,
+          ),
+      ],
+    },
     { title: "Partition", cell: ({ record }) => String(record?.partition ?? "–"), class: "number minor" },
     { title: "Offset", cell: ({ record }) => (record ? count(record.offset) : "–"), class: "number minor" },
     ...columns.slice(3, -1),
@@ -265,19 +265,7 @@ export function eventsPanel(signal: AbortSignal, name: StreamName, segment: Segm
     stripChoice,
     h("label", { class: "choice" }, follow, "Follow"),
   ];
-  return h(
-    "div",
-    {},
-    h(
-      "div",
-      { class: "bar" },
-      tools,
-      button("Write an event", () => writeEvent(name)),
-    ),
-    footer,
-    content,
-    keyHint,
-  );
+  return h("div", {}, h("div", { class: "bar" }, tools, write), footer, content, keyHint);
 }
 
 /** Bytes decode to a JSON string. The list does not decode a large event. */

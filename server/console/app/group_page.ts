@@ -10,6 +10,7 @@ import { deleteGroup, resetGroup } from "./group_actions";
 import { statusOf } from "./http";
 import { kafkaGroupsCard } from "./kafka_groups";
 import { groupsPanel, lagChart, lagSamples } from "./panels";
+import { permissionsOn } from "./permissions";
 import { poll } from "./poll";
 import { type Page, remember, remembered } from "./route";
 import { badge, button, type Column, card, empty, loading, pagedTable, problem, searchInput, tile } from "./widgets";
@@ -53,6 +54,7 @@ export function groupPage(signal: AbortSignal, name: GroupName): Page {
   const [trouble, segments, readers] = [loading(), h("div"), h("div")];
   const showSegments = pagedTable(segments, "Lag by segment", LAG_COLUMNS, keyOfSegment);
   const showReaders = pagedTable(readers, "Readers", READER_COLUMNS, (reader) => reader.name);
+  const permissions = permissionsOn(name.scope, { group: name.group });
   const chart = lagChart(signal, "Unread", `group ${title}`);
   const body = h(
     "div",
@@ -64,13 +66,12 @@ export function groupPage(signal: AbortSignal, name: GroupName): Page {
 
   poll(signal, {
     everyMs: 2000,
-    load: () => api.group(name),
-    show({ time_ms, group, segments: parts, recent }) {
+    load: async () => ({ ...(await api.group(name)), may: await permissions() }),
+    show({ time_ms, group, segments: parts, recent, may }) {
       body.hidden = false;
       render(
         actions,
-        button("Reset", () => resetGroup(group)),
-        button("Delete", () => deleteGroup(group)),
+        may.change && [button("Reset", () => resetGroup(group)), button("Delete", () => deleteGroup(group))],
       );
       const deleted = group.streams.filter((one) => one.deleted);
       const advice = ["Run ", h("code", {}, `millrace group reset ${title} --to current`), ", or delete the group."];
@@ -103,7 +104,12 @@ export function groupPage(signal: AbortSignal, name: GroupName): Page {
           deleted.length > 0 ? "at least" : `in ${counted(group.streams.length, "stream")}`,
         ),
         tile("Oldest unread event", oldest < Infinity ? age(oldest) : "–", since),
-        tile("Readers", count(group.readers.length), `${counted(group.unassigned.length, "segment")} unassigned`),
+        tile(
+          "Readers",
+          count(group.readers.length),
+          `${counted(group.unassigned.length, "segment")} unassigned`,
+          `the group can use ${count(group.usable_readers)}`,
+        ),
         tile(
           "Subscriber",
           group.subscription === "none" ? "No" : "Yes",

@@ -10,6 +10,7 @@ import { placeChoice } from "./group_actions";
 import { sum } from "./heat";
 import { statusOf } from "./http";
 import { optionalList } from "./optional_list";
+import { permissionsOn } from "./permissions";
 import { poll } from "./poll";
 import type { Page } from "./route";
 import { badge, button, type Column, card, empty, loading, pagedTable, problem, table, tile } from "./widgets";
@@ -204,6 +205,7 @@ export function kafkaGroupPage(signal: AbortSignal, name: GroupName): Page {
     { title: "Blocked", cell: (row) => blockage(name.scope, row) },
     { title: "Failing", cell: (row) => failure(name.scope, row) },
   ];
+  const permissions = permissionsOn(name.scope, { kafka_group: name.group });
   const kind = h("span");
   const actions = h("div", { class: "tools" });
   const tiles = h("dl", { class: "tiles" });
@@ -220,7 +222,7 @@ export function kafkaGroupPage(signal: AbortSignal, name: GroupName): Page {
   );
   poll(signal, {
     everyMs: 2000,
-    load: () => api.kafkaGroup(name),
+    load: async () => ({ ...(await api.kafkaGroup(name)), may: await permissions() }),
     show(group) {
       body.hidden = false;
       const isQueue = group.type === "share";
@@ -228,8 +230,10 @@ export function kafkaGroupPage(signal: AbortSignal, name: GroupName): Page {
       render(trouble, !!group.queue?.trouble && problem(group.queue.trouble));
       render(
         actions,
-        button("Reset", () => resetKafkaGroup(group)),
-        button("Delete", () => deleteKafkaGroup(group)),
+        group.may.change && [
+          button("Reset", () => resetKafkaGroup(group)),
+          button("Delete", () => deleteKafkaGroup(group)),
+        ],
       );
       const where = group.lag_unknown ? "at least" : `in ${counted(group.topics.length, "topic")}`;
       render(

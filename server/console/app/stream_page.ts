@@ -2,7 +2,7 @@
 //
 // One stream: its figures, and tabs with its load, events, segments, groups and schema.
 
-import { deleteStream, scaleStream, sealStream, truncateStream } from "./actions";
+import { deleteStream, scaleStream, sealStream, truncateStream, writeEvent } from "./actions";
 import {
   api,
   fullName,
@@ -23,6 +23,7 @@ import { heatLoader, sum, totalOf } from "./heat";
 import { statusOf } from "./http";
 import { type KafkaLag, kafkaGroupsCard, worstKafkaLag } from "./kafka_groups";
 import { groupsPanel, lagChart, lagOf, lagSamples, stateBadge, throughputChart } from "./panels";
+import { permissionsOn } from "./permissions";
 import { changeRetention, changeScaling } from "./policy_actions";
 import { poll } from "./poll";
 import { type Page, remember, remembered, scopeLink } from "./route";
@@ -33,15 +34,25 @@ import { topicPanels } from "./topic_panels";
 import { badge, button, type Column, card, empty, loading, pagedTable, problem, tagList, tile } from "./widgets";
 
 const SEGMENT_COLUMNS: Column<Segment>[] = [
-  { title: "Segment", cell: (one) => segmentName(one.id) },
+  { title: "Segment", cell: (one) => [segmentName(one.id), one.hot && [" ", badge("hot", "warn")]] },
   { title: "Keys", cell: (one) => keyRange(one.min_key, one.max_key) },
   { title: "Start offset", cell: (one) => count(one.start_offset), class: "number minor" },
   { title: "End offset", cell: (one) => count(one.length), class: "number minor" },
   { title: "Size", cell: (one) => bytes(one.length - one.start_offset), class: "number" },
+  {
+    title: "Events/s",
+    cell: (one) => (one.hot === undefined ? "–" : short(one.events_per_second ?? 0)),
+    class: "number",
+  },
+  {
+    title: "Throughput",
+    cell: (one) => (one.hot === undefined ? "–" : byteRate(one.bytes_per_second ?? 0)),
+    class: "number minor",
+  },
 ];
 
 const changeButton = (stream: Stream, label: string, change: (stream: Stream) => void) =>
-  stream.state === "active" && button(label, () => change(stream));
+  stream.state === "active" && stream.may?.change && button(label, () => change(stream));
 
 function scalingTile(stream: Stream): HTMLElement {
   const { scaling } = stream;
@@ -158,7 +169,9 @@ export function streamPage(signal: AbortSignal, name: StreamName): Page {
   const tiles = h("dl", { class: "tiles" });
   const [trouble, mapTrouble, segments] = [loading(), h("div"), h("div")];
   const showSegments = pagedTable(segments, "Current segments", SEGMENT_COLUMNS, (one) => String(one.id));
+  const permissions = permissionsOn(name.scope, { stream: name.stream });
   const ownName = h("span", {}, name.stream);
+  const write = button("Write an event", () => stream && writeEvent(stream));
   let kafka: KafkaLag | undefined;
   let stream: Stream | undefined;
   let rates: Rates | undefined;
@@ -171,6 +184,7 @@ export function streamPage(signal: AbortSignal, name: StreamName): Page {
   function showTiles(): void {
     if (!stream) return;
     const worst = worstLag();
+    const hot = stream.segments.find((one) => one.hot);
     const readers =
       groups && (worst === undefined ? "no groups" : `worst of ${counted(groups.groups.length, "group")}`);
     const lagTile = kafka?.groups
@@ -190,7 +204,12 @@ export function streamPage(signal: AbortSignal, name: StreamName): Page {
     render(
       tiles,
       sizeTile(stream),
-      tile("Events/s", short(rates?.events_per_second ?? 0), byteRate(rates?.bytes_per_second ?? 0)),
+      tile(
+        "Events/s",
+        short(rates?.events_per_second ?? 0),
+        byteRate(rates?.bytes_per_second ?? 0),
+        hot && `segment ${segmentName(hot.id)} is hot`,
+      ),
       lagTile,
       scalingTile(stream),
       retentionTile(stream),
@@ -253,7 +272,7 @@ export function streamPage(signal: AbortSignal, name: StreamName): Page {
     const all: (Tab | undefined)[] = [
       own && ["partitions", "Partitions", () => framed(own.partitions())],
       ["load", "Load", () => h("div", { class: "page" }, map.element, charts)],
-      ["events", "Events", (shown) => framed(eventsPanel(shown, now, segmentChoice))],
+      ["events", "Events", (shown) => framed(eventsPanel(shown, now, segmentChoice, write))],
       ["segments", "Segments", () => framed(segments)],
       ["groups", own ? "Groups" : "Reader groups", (shown) => h("div", { class: "page" }, groupCards(shown))],
       own && ["settings", "Settings", () => framed(own.settings())],
@@ -285,7 +304,7 @@ export function streamPage(signal: AbortSignal, name: StreamName): Page {
       return 1000 + 2 * (stream?.segments.length ?? 0);
     },
     async load() {
-      const reply = await api.stream(name);
+      const reply = { ...(await api.stream(name)), may: await permissions() };
       // Only a scale changes the history. A wide stream gets fewer epochs of it.
       if (reply.epoch !== stream?.epoch || reply.segments.length !== stream.segments.length) {
         const history = await api.history(name, Math.ceil(2000 / Math.max(20, reply.segments.length)));
@@ -301,6 +320,7 @@ export function streamPage(signal: AbortSignal, name: StreamName): Page {
       topic?.show(reply);
       body.hidden = false;
       const isActive = reply.state === "active";
+      write.hidden = !isActive || !!reply.copy_of || !reply.may.append;
       const copy = ["A mirror's copy of ", h("bdi", {}, reply.copy_of), ". It refuses writers until "];
       render(
         trouble,
@@ -309,10 +329,12 @@ export function streamPage(signal: AbortSignal, name: StreamName): Page {
       render(state, reply.topic && badge("topic"), stateBadge(reply.state, reply.copy_of));
       render(
         actions,
-        isActive && button("Scale", () => scaleStream(reply)),
-        button("Truncate", () => truncateStream(reply)),
-        isActive && button("Seal", () => sealStream(reply)),
-        button("Delete", () => deleteStream(reply)),
+        reply.may.change && [
+          isActive && button("Scale", () => scaleStream(reply)),
+          button("Truncate", () => truncateStream(reply)),
+          isActive && button("Seal", () => sealStream(reply)),
+          button("Delete", () => deleteStream(reply)),
+        ],
       );
       showTiles();
       if (isActive) showSegments(reply.segments);

@@ -7,7 +7,7 @@ import { api, type StreamList } from "./api";
 import { h, render } from "./dom";
 import { count, counted } from "./format";
 import { pollSizes, type Sizes, streamTable } from "./panels";
-import { isAdministrator, noListedStreams } from "./permissions";
+import { isAdministrator, mayCreate, noListedStreams } from "./permissions";
 import { poll } from "./poll";
 import { type Page, remember, remembered, scopeLink } from "./route";
 import { button, card, choice, empty, loading, PAGE_ROWS, pager, pageStart, problem, searchInput } from "./widgets";
@@ -97,10 +97,10 @@ export function streamsPage(signal: AbortSignal, scope: string): Page {
   const actions = h(
     "div",
     { class: "tools" },
-    scope && button("Delete scope", () => deleteScope(scope)),
-    button("Create scope", createScope),
-    button("Create topic", () => createTopic(scope, scopes)),
-    button("Create stream", () => createStream(scope, scopes), "primary"),
+    isAdministrator() && scope && button("Delete scope", () => deleteScope(scope)),
+    isAdministrator() && button("Create scope", createScope),
+    mayCreate() && button("Create topic", () => createTopic(scope, scopes)),
+    mayCreate() && button("Create stream", () => createStream(scope, scopes), "primary"),
   );
   const element = h(
     "div",

@@ -49,6 +49,14 @@ function inWords(setting: string, value: number): string {
   return !spell ? "" : value < 0 || value > Number.MAX_SAFE_INTEGER ? "no limit" : spell(value);
 }
 
+/** Lets a narrow column break the text only after a dot or a comma. */
+const inParts = (text: string) =>
+  h(
+    "span",
+    {},
+    text.split(/(?<=[a-z][.,])/).map((part) => [part, h("wbr")]),
+  );
+
 export function topicPanels(signal: AbortSignal, first: Stream) {
   let stream = first;
   let details: TopicDetails = { nodes: [], defaults: {} };
@@ -69,13 +77,13 @@ export function topicPanels(signal: AbortSignal, first: Stream) {
     stream = now;
     const { topic } = now;
     if (!topic) return;
-    const isActive = now.state === "active";
+    const mayChange = now.state === "active" && now.may?.change;
     const total = topic.partitions.length;
     showPartitions(topic.partitions);
     render(
       tools,
       h("span", { class: "hint" }, `${counted(total, "partition")} in ${counted(now.segments.length, "segment")}`),
-      isActive && button("Add partitions", () => addPartitions(now, total)),
+      mayChange && button("Add partitions", () => addPartitions(now, total)),
     );
     const values = { ...details.defaults, ...topic.settings };
     const note = (name: string) =>
@@ -83,12 +91,12 @@ export function topicPanels(signal: AbortSignal, first: Stream) {
         ? badge("without effect", "warn")
         : !(name in topic.settings) && badge("default");
     const rows: Column<string>[] = [
-      { title: "Setting", cell: (name) => h("bdi", {}, name) },
-      { title: "Value", cell: (name) => [h("bdi", {}, values[name]), " ", note(name)] },
+      { title: "Setting", cell: (name) => inParts(name) },
+      { title: "Value", cell: (name) => [inParts(values[name] ?? ""), " ", note(name)] },
       { title: "Meaning", cell: (name) => inWords(name, Number(values[name])), class: "minor" },
       {
         title: "Action",
-        cell: (name) => isActive && button("Change", () => changeSetting(now, name)),
+        cell: (name) => mayChange && button("Change", () => changeSetting(now, name)),
         class: "number",
       },
     ];

@@ -189,6 +189,43 @@ class ConsoleTest(InBrowser, ShellTest):
         browser.screenshot("console-records")
         self.check_phone("console-phone-records")
 
+    @tiers.night
+    def test_the_hot_segment_is_marked_and_a_sealed_stream_takes_no_event(self):
+        hot = self.json("stream", "locate", "s/t", "k")["keys"][0]["segment"]
+        load = Load(self.start("write", "s/t", "--key", "k", stdin=subprocess.PIPE, bufsize=0), 500)
+        load.start()
+        try:
+            self.visit("console/#/streams/s/t?tab=segments")
+            browser.see(f"segment 0.{hot} is hot", ".tiles")
+            browser.see(f"0.{hot} hot", "[role=tabpanel]")
+            self.check_accessibility()
+            browser.screenshot("hot")
+            self.check_phone("hot-phone")
+        finally:
+            load.end()
+        browser.click("Events")
+        browser.see("Write an event")
+        self.lines("stream", "seal", "s/t")
+        browser.wait(lambda: "Write an event" not in browser.text(), "no button")
+
+    @tiers.night
+    def test_a_topic_fits_a_phone_and_explains_a_missing_key(self):
+        self.lines("stream", "create", "s/c", "--partitions", "1", "--set", "cleanup.policy=compact")
+        self.lines("write", "s/c", "--key", "customer-17", stdin=b"first\nsecond")
+        self.visit("console/#/streams/s/c?tab=events")
+        browser.resize(PHONE)
+        browser.wait(lambda: re.search(r"partition\s0\soffset\s1", browser.text(".events")), "the record's place")
+        for tab, text in (("Events", "second"), ("Settings", "cleanup.policy")):
+            browser.click(tab)
+            browser.see(text, "[role=tabpanel] table")
+            table = "const table = document.querySelector('[role=tabpanel] .scroll'); table.scrollIntoView();"
+            self.assertTrue(browser.script(table + "return table.scrollWidth <= table.clientWidth"), tab)
+            browser.screenshot(f"topic-{tab}-phone")
+        reply = Rest(self.running.http).ask("appendEvents", scope="s", stream="c", body=b"keyless")
+        self.assertEqual(
+            (reply.status, reply.body), (400, {"message": "the topic is compacted, so each event needs a key"})
+        )
+
     @tiers.second
     def test_groups_and_tables_have_pages(self):
         self.lines("group", "create", "s/g", "t")
@@ -727,13 +764,12 @@ class LoginTest(InBrowser, SecureTest):
         browser.see("You have no permission to see this")
         browser.driver.back()
 
-        browser.click("Seal")
-        browser.fill(confirmation="s/t" + Keys.ENTER)
-        browser.wait(lambda: re.search("READ_UPDATE|permission", browser.text("dialog [role=alert]")), "a refusal")
-        self.assertIn(b"active", self.done(self.secrets.run(server.controller, "stream", "describe", "s/t")).out)
-        browser.click("Cancel")
+        browser.click("Events")
+        browser.see("Follow")
+        self.assertNotRegex(browser.text("main"), "Seal|Truncate|Delete|Change|Write an event")
+        browser.screenshot("reader")
         self.assertEqual(browser.script("return [localStorage.length, document.cookie]"), [0, ""])
-        self.assertRegex(browser.driver.current_url, r"//[\d.:]+/console/#/streams/s/t$")
+        self.assertRegex(browser.driver.current_url, r"//[\d.:]+/console/#/streams/s/t\?tab=events$")
 
         browser.click("Log out viewer")
         browser.wait(lambda: browser.find("//input[@name='by-token']").click() or True, "the login form")
@@ -741,6 +777,38 @@ class LoginTest(InBrowser, SecureTest):
         browser.fill(token=self.secrets.bearer("admin") + Keys.ENTER)
         browser.click("Overview")
         browser.see("1 of 1", ".tiles")
+
+    @tiers.second
+    def test_a_reader_sees_only_its_groups_and_may_change_only_its_own(self):
+        self.secrets.add_user("ann", "prn::/scope:s,READ;prn::/scope:s/stream:t,READ;prn::/scope:s/reader-group:*,READ")
+        server = self.secure_server()
+        for command in (
+            "scope create s",
+            "stream create s/t",
+            "stream create s/u",
+            "group create s/theirs t",
+            "group create s/hidden u",
+        ):
+            self.done(self.secrets.run(server.controller, *command.split()))
+        self.done(self.secrets.run(server.controller, "group", "create", "s/own", "t", user="ann"))
+        self.visit(f"https://{server.http}/console/#/groups")
+        browser.fill(user="ann", password=self.secrets.passwords["ann"] + Keys.ENTER)
+        browser.see("s/theirs")
+        self.assertNotIn("hidden", browser.text())
+        for group, buttons in (("theirs", 0), ("own", 2)):
+            browser.click("Groups")
+            browser.click(f"s/{group}")
+            browser.see("the group can use 1", ".tiles")
+            self.assertEqual(browser.count("main .bar button"), buttons, group)
+        browser.click("Streams")
+        browser.see("s/t")
+        self.assertNotIn("Create", browser.text("main"))
+
+        server.kill()
+        browser.click("Log out ann")
+        browser.see("You are logged out")
+        self.assertEqual(browser.script("return sessionStorage.length"), 0)
+        self.assertNotIn("s/t", browser.text())
 
 
 if __name__ == "__main__":

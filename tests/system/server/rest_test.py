@@ -105,6 +105,7 @@ class OperationsTest(RestCase):
         for page in pages:
             self.rest(described["GET", page])
         self.assertLessEqual({"user": None, "security": False}.items(), self.rest("whoAmI").items())
+        self.assertEqual(self.rest("getPermissions", scope="s", stream="t"), {"change": True, "append": True})
         self.assertEqual(self.rest("getCluster"), self.json("cluster", "status"))
 
     def check_topics(self):
