@@ -12,6 +12,7 @@ millrace_library(cli
     commands/cluster_command.cc commands/completion_command.cc commands/flink_command.cc
     commands/group.cc commands/group_skip.cc commands/kafka_group.cc commands/listing.cc
     commands/metrics_command.cc commands/migrate_commands.cc commands/mirror_command.cc commands/mirror_kafka.cc
+    commands/confirmation.cc commands/previews.cc commands/scope_contents.cc
     commands/read.cc commands/reader_lock.cc
     commands/schema.cc commands/scope.cc
     commands/secrets_command.cc commands/servers.cc commands/settings_command.cc commands/stream.cc

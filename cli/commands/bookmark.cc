@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/commands.h"
+#include "cli/commands/previews.h"
 #include "cli/render/text_table.h"
 #include "cli/transfer/stream_read.h"
 #include "common/base/text.h"
@@ -100,7 +101,7 @@ void add_bookmark_commands(CLI::App& root, CommandLine& line) {
         "Examples:\n  millrace bookmark list\n  millrace bookmark list shop --output json");
     list->callback([&line, word] { line.action = [&line, word] { return print_bookmarks(line, *word); }; });
 
-    const auto add = [&](const std::string& name, const char* about, auto* act) {
+    const auto add = [&](const std::string& name, const char* about, auto act) {
         CLI::App* command = bookmark->add_subcommand(name, about);
         add_text_option(*command, "SCOPE/BOOKMARK", *word, "The bookmark")->required();
         add_client_options(*command, line);
@@ -108,11 +109,18 @@ void add_bookmark_commands(CLI::App& root, CommandLine& line) {
         command->callback([&line, word, act] {
             line.action = [&line, word, act] { return with_bookmark(line, word->value_or(""), act); };
         });
+        return command;
     };
     add("describe", "Print a bookmark's position and lag in each stream", print_bookmark);
     add("unmark", "Let any program open a bookmark that a Flink job has marked; that job's last output may be missing",
         unmark_bookmark);
-    add("delete", "Delete a bookmark; a program that has it open can commit no more", remove_bookmark);
+    const auto confirmation = std::make_shared<Confirmation>();
+    const auto remove = [confirmation](const CommandLine& given, const BookmarkName& name, BookmarkManager& bookmarks) {
+        const auto preview = [&](Client& client) { return preview_bookmark_deletion(client, name); };
+        const std::optional<int> code = confirm_loss(given, *confirmation, preview);
+        return code ? *code : remove_bookmark(given, name, bookmarks);
+    };
+    add_confirmation_options(*add("delete", "Delete a bookmark; a program that has it open can commit no more", remove), *confirmation);
 }
 
 }  // namespace millrace::cli

@@ -10,6 +10,7 @@
 #include "cli/commands.h"
 #include "cli/commands/kafka_group.h"
 #include "cli/commands/listing.h"
+#include "cli/commands/previews.h"
 #include "cli/input/stream_place.h"
 #include "cli/render/group_description.h"
 #include "cli/render/saved_file.h"
@@ -43,6 +44,7 @@ struct GroupArguments {
     bool is_not_kafka = false;
     bool if_not_exists = false;
     bool is_forced = false;
+    Confirmation confirmation;
 };
 
 // The commands on one group. Each returns its exit code.
@@ -108,20 +110,15 @@ struct GroupCommand {
         GroupManager& groups = client.groups();
         auto config = groups.configuration(name);
         if (!config) return fail_or_try_kafka(records::KafkaGroupsRequest::RESET, config.error());
-        const auto done = [&, before = config->streams](const Result<void>& result) {
-            const auto after = groups.configuration(name);
-            for (const GroupStream& one : before) {
-                if (result && after && std::ranges::count(after->streams, one.stream, &GroupStream::stream) == 0)
-                    remark(line, "the group no longer reads " + one.stream.to_string());
-            }
-            return report(result, "reset", {{"reset", true}});
-        };
         if (arguments.checkpoint_file || arguments.reset_to == "checkpoint") {
             if (!arguments.streams.empty())
                 return fail_usage(line, {ErrorCode::kInvalidArgument, "--stream does not go with a checkpoint"});
             const auto saved =
                 arguments.checkpoint_file ? load_checkpoint(*arguments.checkpoint_file) : groups.last_checkpoint(name);
-            return done(saved ? groups.reset_to_checkpoint(name, *saved) : saved.error());
+            if (!saved) return fail(line, saved.error());
+            std::vector<GroupStream> starts;
+            for (const Position& position : saved->positions) starts.push_back({position.stream, position});
+            return move_to(starts, [&] { return groups.reset_to_checkpoint(name, *saved); });
         }
         const bool stays = arguments.reset_to == "current";
         const auto place = parse_place(line, "--to", stays ? "head" : arguments.reset_to, std::nullopt);
@@ -131,7 +128,7 @@ struct GroupCommand {
             return fail(line, clear.error());
         // A position moves only its own stream.
         const bool has_others = config->streams.size() > 1 || !arguments.streams.empty();
-        if (stays || (has_others && place->position)) {
+        if (!arguments.confirmation.is_dry_run && (stays || (has_others && place->position))) {
             if (const auto recovered = groups.recover_readers(name); !recovered) return fail(line, recovered.error());
         }
         if (stays || has_others) config = current_config();
@@ -140,7 +137,7 @@ struct GroupCommand {
         if (config->streams.empty())
             return fail(line, {ErrorCode::kNotFound, "all streams of group " + name.to_string() + " were deleted"});
         if (const int code = stays ? kDone : set_starts("--to", *place, *config); code != kDone) return code;
-        return done(groups.reset(name, *config));
+        return move_to(config->streams, [&] { return groups.reset(name, *config); });
     }
 
     int remove_reader() const {
@@ -151,14 +148,39 @@ struct GroupCommand {
     int unmark() const { return report(client.groups().unmark(name), "has no mark", {{"marked", false}}); }
 
     int remove() const {
-        if (const auto clear = client.groups().configuration(name) ? refuse_namesake() : ok(); !clear)
-            return fail(line, clear.error());
+        const Result<GroupConfig> config = client.groups().configuration(name);
+        if (const auto clear = config ? refuse_namesake() : ok(); !clear) return fail(line, clear.error());
+        if (!config && config.error().is(ErrorCode::kNotFound) && (arguments.confirmation.is_dry_run || arguments.confirmation.asks()))
+            return fail_or_try_kafka(records::KafkaGroupsRequest::DELETE, config.error());
+        const auto preview = [this](Client&) { return Preview{{"deletes " + group_with_lag(client, name)}}; };
+        if (const auto code = confirm_loss(line, arguments.confirmation, preview)) return *code;
         const Result<void> removed = client.groups().remove(name);
         if (!removed) return fail_or_try_kafka(records::KafkaGroupsRequest::DELETE, removed.error());
         return report(removed, "deleted", {{"deleted", true}});
     }
 
 private:
+    // Asks if `reset` skips events, and afterwards prints the way back.
+    int move_to(const std::vector<GroupStream>& starts, const std::function<Result<void>()>& reset) const {
+        const auto preview = [&](Client&) { return preview_reset(client, name, starts); };
+        if (const auto code = confirm_loss(line, arguments.confirmation, preview)) return *code;
+        const auto config = client.groups().configuration(name);
+        const auto before = client.groups().describe(name);
+        if (const Result<void> done = reset(); !done) return fail(line, done.error());
+        const auto after = client.groups().configuration(name);
+        for (const GroupStream& one : config&& after ? config->streams : std::vector<GroupStream>{}) {
+            if (std::ranges::count(after->streams, one.stream, &GroupStream::stream) == 0)
+                remark(line, "the group no longer reads " + one.stream.to_string());
+        }
+        std::vector<std::string> positions;
+        for (const auto& one : before ? before->streams : std::vector<GroupDescription::Stream>{}) {
+            if (one.deleted) continue;
+            positions.push_back(one.position.to_string());
+            remark(line, "to undo: millrace group reset " + name.to_string() + " --to " + positions.back());
+        }
+        return report(ok(), "reset", {{"reset", true}, {"old_positions", positions}});
+    }
+
     Result<void> refuse_namesake() const {
         return arguments.is_not_kafka ? ok() : refuse_kafka_namesake(line, arguments.group);
     }
@@ -170,7 +192,7 @@ private:
             return fail(line, {error.code(), error.detail() + "; for a Kafka group, add --kafka"});
         if (!error.is(ErrorCode::kNotFound) || error.fate() != Fate::kNotApplied) return fail(line, error);
         return run_kafka_group(
-            line, {action, arguments.group, arguments.reset_to, arguments.streams, arguments.is_forced}, error);
+            line, {action, arguments.group, arguments.reset_to, arguments.streams, arguments.is_forced, arguments.confirmation}, error);
     }
 
     Result<StreamName> parse_stream(const std::string& text) const {
@@ -293,7 +315,7 @@ int run_group_command(const CommandLine& line, const GroupArguments& arguments, 
         return print_kafka_groups(line, arguments.list.scope.value_or(""), arguments.list.wants_details(line));
     if (arguments.is_kafka)
         return run_kafka_group(
-            line, {*kafka_action, arguments.group, arguments.reset_to, arguments.streams, arguments.is_forced});
+            line, {*kafka_action, arguments.group, arguments.reset_to, arguments.streams, arguments.is_forced, arguments.confirmation});
     if (action == nullptr && arguments.list.wants_details(line)) return list_groups_in_detail(line, arguments.list);
     auto client = connect(line);
     if (!client) return fail_usage(line, client.error());
@@ -435,6 +457,7 @@ void add_group_commands(CLI::App& root, CommandLine& line) {
     CLI::App* remove = add("delete", &GroupCommand::remove, "Delete a group and its position; its running readers fail",
                            "Examples:\n  millrace group delete logs/indexer");
     for (CLI::App* command : {reset, remove}) {
+        add_confirmation_options(*command, arguments->confirmation);
         command
             ->add_flag("--no-kafka", arguments->is_not_kafka,
                        "Use the reader group even if a Kafka group has that name")

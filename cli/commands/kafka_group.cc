@@ -228,7 +228,42 @@ int report_group_change(const CommandLine& line, const KafkaRequest& request, co
                                                (has_changed ? change : "exists already"));
 }
 
+// The partitions that a reset or a deletion affects, as lines for Kafka's kafka-consumer-groups.sh --from-file.
+struct OldOffsets {
+    std::string lines;
+    std::int64_t lag = 0;
+};
+
+OldOffsets old_offsets(const records::KafkaGroup& group, const KafkaRequest& change) {
+    OldOffsets old;
+    for (const auto& topic : group.topics()) {
+        const auto is_named = [&](const auto& one) { return one.name() == topic.name(); };
+        if (!change.topics().empty() && std::ranges::none_of(change.topics(), is_named)) continue;
+        for (const auto& one : topic.partitions()) {
+            if (one.offset() < 0) continue;
+            old.lines += "\n" + topic.name() + "," + std::to_string(one.index()) + "," + std::to_string(one.offset());
+            old.lag += std::max<std::int64_t>(one.lag(), 0);
+        }
+    }
+    return old;
+}
+
+Preview preview_kafka_change(const records::KafkaGroup& group, const KafkaRequest& change) {
+    if (change.action() == KafkaRequest::DELETE) return {{"deletes " + kafka_group_with_lag(group)}};
+    const std::int64_t lag = change.to() == KafkaRequest::HEAD ? 0 : old_offsets(group, change).lag;
+    return {{"resets " + kafka_group_with_lag(group),
+             (change.to() == KafkaRequest::TIME ? "  skips up to " : "  skips ") +
+                 counted_with_commas(static_cast<std::uint64_t>(lag), "record")},
+            lag > 0 || (group.lag_unknown() && change.to() != KafkaRequest::HEAD)};
+}
+
 }  // namespace
+
+std::string kafka_group_with_lag(const records::KafkaGroup& group) {
+    return (group.type() == "share" ? "queue " : "Kafka group ") + kafka_name(group) + ", with " +
+           (group.lag_unknown() ? "an unknown lag"
+                                : counted_with_commas(static_cast<std::uint64_t>(group.lag()), "unread record"));
+}
 
 Result<GroupName> parse_kafka_group(const std::string& text) {
     const std::size_t slash = text.find('/');
@@ -312,20 +347,26 @@ int run_kafka_group(const CommandLine& line, const KafkaGroupWords& words, std::
     Result<KafkaRequest> parsed_name = request_about(words.group, {});
     if (!parsed_name) return fail_usage(line, parsed_name.error());
     KafkaRequest& request = *parsed_name;
-    if (if_missing) {
-        const auto found = call_kafka_groups(line, request);
-        if (!found)
-            return fail(line,
-                        found.error().is(ErrorCode::kUnavailable) || found.error().is(ErrorCode::kPermissionDenied)
-                            ? found.error()
-                            : *if_missing);
-    }
+    const bool changes = words.action != KafkaRequest::DESCRIBE;
+    const auto found = if_missing || changes ? call_kafka_groups(line, request) : records::KafkaGroups{};
+    if (!found && if_missing)
+        return fail(line, found.error().is(ErrorCode::kUnavailable) || found.error().is(ErrorCode::kPermissionDenied)
+                              ? found.error()
+                              : *if_missing);
     request.set_action(words.action);
     request.set_force(words.is_forced);
     if (words.action == KafkaRequest::RESET) {
         if (const Result<void> parsed = add_reset(line, words, request); !parsed)
             return fail_usage(line, parsed.error());
     }
+    const auto preview = [&](Client&) -> Result<Preview> {
+        // A reset can prepare a group for its first consumer.
+        if (!found && found.error().is(ErrorCode::kNotFound) && !request.topics().empty())
+            return Preview{{"creates Kafka group " + kafka_text(words.group)}, false};
+        MR_TRY_VOID(found);
+        return preview_kafka_change(found->groups(0), request);
+    };
+    if (const auto code = changes ? confirm_loss(line, words.confirmation, preview) : std::nullopt) return *code;
     const auto reply = call_kafka_groups(line, request);
     if (!reply && reply.error().detail().ends_with("force the change"))
         return fail(line, {reply.error().code(), reply.error().detail() + " with --force"});
@@ -341,6 +382,8 @@ int run_kafka_group(const CommandLine& line, const KafkaGroupWords& words, std::
     if (words.action == KafkaRequest::DESCRIBE)
         return print_line(line, line.json() ? server::json_text(json) : kafka_group_as_tables(group)) ? kDone : kFailed;
     json["reset"] = true;
+    if (const std::string old = found ? old_offsets(found->groups(0), request).lines : ""; !old.empty())
+        remark(line, "the old offsets, as TOPIC,PARTITION,OFFSET:" + old);
     return report_done(
         line, line.json() ? server::json_text(json) : name + " reset; its lag in records is " + kafka_lag(group));
 }

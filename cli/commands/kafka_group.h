@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "cli/command.h"
+#include "cli/commands/confirmation.h"
 #include "proto/records/kafka_groups.pb.h"
 
 namespace millrace::cli {
@@ -18,6 +18,7 @@ struct KafkaGroupWords {
     std::string to{};                   // for a reset
     std::vector<std::string> topics{};  // likewise; empty means all of the group
     bool is_forced = false;             // also while workers hold records
+    Confirmation confirmation{};
 };
 
 struct ShareGroupWords {
@@ -43,6 +44,8 @@ Result<void> refuse_kafka_namesake(const CommandLine& line, const std::string& g
 
 // An empty scope means all.
 Result<records::KafkaGroups> list_kafka_groups(const CommandLine& line, const std::string& scope);
+// "queue shop/mail, with 12 unread records"
+std::string kafka_group_with_lag(const records::KafkaGroup& group);
 std::string kafka_groups_as_table(const records::KafkaGroups& list);
 int print_kafka_groups(const CommandLine& line, const std::string& scope, bool in_detail);
 

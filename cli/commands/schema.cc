@@ -8,6 +8,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/commands.h"
+#include "cli/commands/confirmation.h"
 #include "cli/registry_call.h"
 #include "cli/render/text_table.h"
 #include "common/base/text_file.h"
@@ -31,6 +32,7 @@ struct SchemaArguments {
     std::optional<std::string> mode;
     bool deleted = false;
     bool permanent = false;
+    Confirmation confirmation;
 };
 
 // Sends the request with the file's schema, and prints the registry's remarks.
@@ -180,6 +182,15 @@ Result<std::string> show_schema(const CommandLine& line, const SchemaArguments&,
     return json.dump();
 }
 
+Result<Preview> preview_schema_deletion(const CommandLine& line, SchemaRequest request, bool is_permanent) {
+    request.set_action(request.number() == 0 ? SchemaRequest::LIST_VERSIONS : SchemaRequest::GET_VERSION);
+    request.set_deleted(is_permanent && request.number() != schema::kNewestVersion);
+    MR_TRY(const SchemaReply reply, call_registry(line, request));
+    return Preview{{"deletes " + counted(static_cast<std::uint64_t>(reply.versions_size()), "version") + " of " +
+                    request.subject() + (is_permanent ? " permanently, so that their events no longer decode" : "")},
+                   is_permanent};
+}
+
 Result<std::string> delete_schemas(const CommandLine& line, const SchemaArguments& arguments, SchemaRequest request) {
     // A repeated request for the newest version would delete a second one.
     if (request.number() == schema::kNewestVersion) {
@@ -238,6 +249,10 @@ void add_schema_commands(CLI::App& root, CommandLine& line) {
                 if (!request && request.error().is(ErrorCode::kInvalidArgument))
                     return fail_usage(line, request.error());
                 if (!request) return fail(line, request.error());
+                const auto preview = [&](Client&) { return preview_schema_deletion(line, *request, arguments->permanent); };
+                if (action == delete_schemas) {
+                    if (const auto code = confirm_loss(line, arguments->confirmation, preview)) return *code;
+                }
                 const Result<std::string> text = action(line, *arguments, std::move(*request));
                 if (!text) return fail(line, text.error());
                 return print_line(line, *text) ? kDone : kFailed;
@@ -284,6 +299,7 @@ void add_schema_commands(CLI::App& root, CommandLine& line) {
     add_version(remove, "Delete only this version");
     remove->add_flag("--permanent", arguments->permanent,
                      "Also remove the schemas, so that their events no longer decode");
+    add_confirmation_options(*remove, arguments->confirmation);
     add_text_option(*mode, "MODE", arguments->mode,
                     "NONE, or BACKWARD, FORWARD or FULL with or without _TRANSITIVE; 'default' removes the setting");
     for (CLI::App* command : {enrol, list, show, check, remove, mode}) add_client_options(*command, line);

@@ -9,6 +9,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/commands.h"
+#include "cli/commands/previews.h"
 #include "common/base/error_reasons.h"
 #include "common/base/text.h"
 
@@ -19,6 +20,7 @@ struct ScopeArguments {
     std::string scope;
     bool if_not_exists = false;
     bool recursive = false;
+    Confirmation confirmation;
 };
 
 int create_scope(const CommandLine& line, const ScopeArguments& arguments) {
@@ -55,12 +57,22 @@ int delete_scope(const CommandLine& line, const ScopeArguments& arguments) {
     if (auto legal = check_user_name("scope", arguments.scope); !legal) return fail_usage(line, legal.error());
     auto client = connect(line);
     if (!client) return fail_usage(line, client.error());
+    const Error not_empty{ErrorCode::kFailedPrecondition,
+                          "scope " + arguments.scope +
+                              " is not empty. Delete its streams, reader groups, bookmarks, tables and schemas, or use "
+                              "--recursive"};
+    const auto preview = [&](Client& asked) -> Result<Preview> {
+        MR_TRY(Preview effects, preview_scope_deletion(line, asked, arguments.scope));
+        if (effects.has_loss && !arguments.recursive) return not_empty;
+        return effects;
+    };
+    if (arguments.recursive || arguments.confirmation.is_dry_run) {
+        if (const auto code = confirm_loss(line, arguments.confirmation, preview)) return *code;
+    }
     // Try a plain delete first even with --recursive, because only that call reports a misspelled scope.
     auto deleted = (*client)->streams().delete_scope(arguments.scope);
     if (!deleted && deleted.error().is(ErrorCode::kFailedPrecondition)) {
-        const std::string advice =
-            " is not empty. Delete its streams, reader groups, bookmarks, tables and schemas, or use --recursive";
-        if (!arguments.recursive) return fail(line, {deleted.error().code(), "scope " + arguments.scope + advice});
+        if (!arguments.recursive) return fail(line, not_empty);
         deleted = (*client)->streams().delete_scope_recursive(arguments.scope);
     }
     if (!deleted) return fail(line, deleted.error());
@@ -95,6 +107,7 @@ void add_scope_commands(CLI::App& root, CommandLine& line) {
     remove->add_option("SCOPE", arguments->scope, "The scope")->required();
     remove->add_flag("--recursive", arguments->recursive,
                      "Also delete its streams, reader groups, bookmarks, tables and schemas");
+    add_confirmation_options(*remove, arguments->confirmation);
     add_client_options(*remove, line);
     remove->footer("Examples:\n  millrace scope delete logs\n  millrace scope delete scratch --recursive");
     remove->callback(

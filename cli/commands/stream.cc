@@ -11,6 +11,7 @@
 
 #include "cli/commands.h"
 #include "cli/commands/listing.h"
+#include "cli/commands/previews.h"
 #include "cli/commands/stream_policy.h"
 #include "cli/commands/stream_scale.h"
 #include "cli/commands/stream_topic.h"
@@ -292,6 +293,13 @@ int update_stream(const CommandLine& line, const StreamArguments& arguments) {
         const auto config = apply(words, *before);
         if (!config) return fail_usage(line, config.error());
         for (const std::string& doubt : doubtful_amounts(words, config->retention)) remark(line, doubt);
+        const auto preview = [&](Client& client) {
+            TopicSettingChanges changes = *settings;
+            for (const auto& [limit, value] : limit_changes(words, config->retention))
+                changes[limit] = value.value_or("-1");
+            return preview_retention(line, client, name, config->retention, changes);
+        };
+        if (const auto code = confirm_loss(line, arguments.topic.confirmation, preview)) return *code;
         if (!topic->empty()) {
             if (const auto changed = change_limits(line, name, streams, words, config->retention); !changed)
                 return fail(line, changed.error());
@@ -320,6 +328,8 @@ int truncate_stream(const CommandLine& line, const StreamArguments& arguments) {
     return with_stream(line, arguments.stream, [&](const StreamName& name, StreamManager& streams) {
         const auto place = parse_truncation(line, arguments.at, name);
         if (!place) return fail_usage(line, place.error());
+        const auto preview = [&](Client& client) { return preview_truncation(line, client, name, *place); };
+        if (const auto code = confirm_loss(line, arguments.topic.confirmation, preview)) return *code;
         const auto position = truncate_at(line, name, streams, *place);
         if (!position) return fail(line, position.error());
         const std::string head = position->to_string();
@@ -340,6 +350,10 @@ int seal_stream(const CommandLine& line, const StreamArguments& arguments) {
 
 int delete_stream(const CommandLine& line, const StreamArguments& arguments) {
     return with_stream(line, arguments.stream, [&](const StreamName& name, StreamManager& streams) {
+        const auto preview = [&](Client& client) {
+            return preview_stream_deletion(line, client, name, arguments.seals_first);
+        };
+        if (const auto code = confirm_loss(line, arguments.topic.confirmation, preview)) return *code;
         if (arguments.seals_first) {
             if (const auto sealed = streams.seal(name); !sealed) return fail(line, sealed.error());
         }
@@ -477,13 +491,13 @@ void add_stream_commands(CLI::App& root, CommandLine& line) {
                      "'millrace read --help' explains times")
         ->required()
         ->type_name("tail|TIME|POSITION|@FILE");
-    truncate->add_flag("--yes", arguments->topic.confirmed, "Has no effect, because the command never asks");
 
     add("seal", "Seal a stream: it accepts no more events but stays readable",
         "Examples:\n  millrace stream seal logs/dpkg", seal_stream);
-    add("delete", "Delete a stream and its events; it must be sealed unless you give --seal",
-        "Examples:\n  millrace stream delete logs/dpkg --seal", delete_stream)
-        ->add_flag("--seal", arguments->seals_first, "Seal the stream first; its writers fail");
+    CLI::App* remove = add("delete", "Delete a stream and its events; it must be sealed unless you give --seal",
+        "Examples:\n  millrace stream delete logs/dpkg --seal", delete_stream);
+    remove->add_flag("--seal", arguments->seals_first, "Seal the stream first; its writers fail");
+    for (CLI::App* command : {truncate, remove}) add_confirmation_options(*command, arguments->topic.confirmation);
     add_stream_epochs_command(*stream, line);
     add_stream_heatmap_command(*stream, line);
     add_stream_key_commands(*stream, line);

@@ -2,18 +2,15 @@
 #include "cli/commands/stream_topic.h"
 
 #include <algorithm>
-#include <iostream>
 
 #include <CLI/CLI.hpp>
 #include <nlohmann/json.hpp>
 
 #include "cli/controller_call.h"
 #include "cli/render/text_table.h"
-#include "cli/terminal.h"
 #include "client/streams/topic_calls.h"
 #include "common/base/text.h"
 #include "common/model/topic_settings.h"
-#include "server/os/files.h"
 
 namespace millrace::cli {
 namespace {
@@ -46,16 +43,6 @@ std::string conversion_notice(const StreamName& name, std::int32_t partitions, c
 
 }  // namespace
 
-Result<void> ask_to_confirm(const std::string& question) {
-    if (!is_terminal(kStandardInput))
-        return Error{ErrorCode::kFailedPrecondition, "nothing has changed. Add --yes to confirm"};
-    std::cerr << question << " [y/N] " << std::flush;
-    std::string answer;
-    std::getline(std::cin, answer);
-    if (answer == "y" || answer == "Y" || answer == "yes") return ok();
-    return Error{ErrorCode::kFailedPrecondition, "nothing has changed"};
-}
-
 void add_topic_creation_options(CLI::App& command, TopicWords& words) {
     CLI::Option* const partitions =
         command
@@ -79,7 +66,7 @@ void add_topic_update_options(CLI::App& command, TopicWords& words) {
             .add_option("--partitions", words.partitions, "Make the stream a topic, or give a topic more partitions")
             ->check(CLI::Range(1, kMaxPartitions))
             ->type_name("N");
-    command.add_flag("--yes", words.confirmed, "Do not ask before the stream becomes a topic")->needs(partitions);
+    add_confirmation_options(command, words.confirmation)->excludes(partitions);
     add_set_option(command, words);
     command.add_option("--unset", words.unset, "Return a topic's setting to its default")
         ->type_name("NAME")
@@ -140,7 +127,7 @@ Result<void> set_partitions(const CommandLine& line, const StreamName& name, Str
             "tombstone in the new one");
     } else {
         remark(line, conversion_notice(name, words.partitions, change));
-        if (!words.confirmed) MR_TRY_VOID(ask_to_confirm("Make it a topic?"));
+        if (!words.confirmation.is_given) MR_TRY_VOID(ask_to_confirm("Make it a topic?"));
     }
     MR_TRY_VOID(streams.set_partitions(name, words.partitions));
     return ok();

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "cli/command.h"
+#include "cli/commands/confirmation.h"
 #include "cli/commands/stream_policy.h"
 
 namespace millrace::cli {
@@ -16,14 +17,11 @@ struct TopicWords {
     std::int32_t partitions = 0;     // 0: not given
     std::vector<std::string> set;    // NAME=VALUE
     std::vector<std::string> unset;  // NAME
-    bool confirmed = false;
+    Confirmation confirmation{};
     std::string hash{};
 };
 
-// Asks on the terminal. kFailedPrecondition: the user declines, or there is no terminal.
-Result<void> ask_to_confirm(const std::string& question);
-
-// `words` outlives the parse. Creation gets --hash, an update --unset and --yes, and both the others.
+// `words` outlives the parse. Creation gets --hash, an update --unset, --yes and --dry-run, and both the others.
 void add_topic_creation_options(CLI::App& command, TopicWords& words);
 void add_topic_update_options(CLI::App& command, TopicWords& words);
 

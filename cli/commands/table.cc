@@ -6,6 +6,7 @@
 
 #include "cli/commands.h"
 #include "cli/commands/listing.h"
+#include "cli/commands/previews.h"
 #include "cli/input/table_input.h"
 #include "cli/render/table_entries.h"
 #include "cli/render/text_table.h"
@@ -29,6 +30,7 @@ struct TableArguments {
     bool if_not_exists = false;
     bool hex = false;
     bool raw = false;
+    Confirmation confirmation;
 };
 
 // Each action returns an exit code or an error.
@@ -118,6 +120,8 @@ public:
     }
 
     Result<int> delete_table() {
+        const auto preview = [this](Client& client) { return preview_table_deletion(client, name_); };
+        if (const auto code = confirm_loss(line_, arguments_.confirmation, preview)) return *code;
         MR_TRY_VOID(client_->tables().remove(name_));
         return confirm("deleted", true, subject() + " deleted");
     }
@@ -309,8 +313,9 @@ void add_table_commands(CLI::App& root, CommandLine& line) {
 
     add("describe", &TableCommand::describe, "Show a table's configuration and its number of entries",
         "Examples:\n  millrace table describe shop/prices");
-    add("delete", &TableCommand::delete_table, "Delete a table with all its entries",
+    CLI::App& drop = add("delete", &TableCommand::delete_table, "Delete a table with all its entries",
         "Examples:\n  millrace table delete shop/prices");
+    add_confirmation_options(drop, arguments->confirmation);
 }
 
 }  // namespace millrace::cli

@@ -307,7 +307,7 @@ class CommandTest(WorkersCase):
                 self.cli("group", "create", name, "jobs", "--if-not-exists")
             self.refused(self.attempt("group", *change, "kafka/mail"), 1, "both a share group and a reader group")
             self.cli("group", *change, "kafka/mail", "--no-kafka")
-            self.assertEqual(self.done(self.attempt("group", *change, "kafka/alone")).err, "")
+            self.assertNotIn("share group", self.done(self.attempt("group", *change, "kafka/alone")).err)
         self.refused(self.attempt("group", "delete", "kafka/mail", "--no-kafka"), 1, "kafka/mail")
         self.assertEqual(self.cli("group", "list", "kafka"), b"")
         self.assertEqual(self.cli("group", "list", "kafka", "--kafka"), b"g_1\nmail\n")
