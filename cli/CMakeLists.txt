@@ -3,6 +3,8 @@
 # cli: the one executable. It parses arguments, calls the client or the server, and prints.
 # Only this folder and commands/ include CLI11. Code that runs once per event or byte stays in the other folders.
 add_subdirectory(mirror)
+# It is static, because each shared library slows the start of every command.
+find_library(MILLRACE_YAML libyaml.a REQUIRED)
 millrace_library(cli
   SOURCES bench/bench.cc bench/bench_end_to_end.cc bench/bench_latency.cc bench/bench_limits.cc
     bench/bench_null_server.cc bench/bench_read.cc bench/bench_write.cc bench/click_events.cc bench/histogram.cc
@@ -13,6 +15,8 @@ millrace_library(cli
     commands/group.cc commands/group_skip.cc commands/kafka_group.cc commands/listing.cc
     commands/metrics_command.cc commands/migrate_commands.cc commands/mirror_command.cc commands/mirror_kafka.cc
     commands/confirmation.cc commands/previews.cc commands/scope_contents.cc
+    commands/apply.cc commands/apply_plan.cc commands/apply_schemas.cc commands/export.cc commands/scope_file.cc
+    commands/yaml_text.cc
     commands/read.cc commands/reader_lock.cc
     commands/schema.cc commands/scope.cc
     commands/secrets_command.cc commands/servers.cc commands/settings_command.cc commands/stream.cc
@@ -32,10 +36,10 @@ millrace_library(cli
     transfer/atomic_write.cc transfer/group_read.cc transfer/key_events.cc transfer/last_events.cc transfer/outage.cc
     transfer/program_output.cc transfer/queue_watch.cc transfer/queue_work.cc transfer/stream_read.cc
     transfer/stream_write.cc transfer/write_run.cc
-  USES access auth base bookie client cluster config controller events frontend http http_client inspect keyvalue_rocksdb limits load log
+  USES access auth base bookie client cluster config controller events frontend http http_client inspect kafka_groups keyvalue_rocksdb limits load log
     migrate mirror mirror_kafka mirror_registry model node node_process os process proto rest rpc rpc_grpc runtime runtime_asio schema security settings store
     standalone state storage_s3 tables telemetry tiering tls transport wire
-  LIBRARIES CLI11::CLI11 nlohmann_json::nlohmann_json ${MILLRACE_RE2}
+  LIBRARIES CLI11::CLI11 nlohmann_json::nlohmann_json ${MILLRACE_RE2} ${MILLRACE_YAML}
   UNOPTIMIZED commands/ command_tree.cc completion.cc help_format.cc reference_page.cc run.cc settings_options.cc
   # These handle passwords.
   EXCEPT commands/flink_command.cc commands/mirror_ commands/secrets_command.cc commands/user_command)

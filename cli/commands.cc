@@ -41,6 +41,8 @@ void add_commands(CLI::App& root, CommandLine& line) {
     add_mirror_command(root, line);
     add_transaction_commands(root, line);
     add_table_commands(root, line);
+    add_export_command(root, line);
+    add_apply_command(root, line);
     add_user_commands(root, line);
     add_bench_commands(root, line);
     add_admin_commands(root, line);

@@ -28,6 +28,8 @@ void add_flink_commands(CLI::App& root, CommandLine& line);
 void add_mirror_command(CLI::App& root, CommandLine& line);
 void add_table_commands(CLI::App& root, CommandLine& line);
 void add_schema_commands(CLI::App& root, CommandLine& line);
+void add_export_command(CLI::App& root, CommandLine& line);
+void add_apply_command(CLI::App& root, CommandLine& line);
 void add_write_command(CLI::App& root, CommandLine& line);
 void add_transaction_commands(CLI::App& root, CommandLine& line);
 void add_read_command(CLI::App& root, CommandLine& line);

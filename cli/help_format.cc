@@ -18,9 +18,9 @@ namespace {
 
 constexpr auto kCommandHeadings = std::to_array<std::pair<std::string_view, std::string_view>>({
     {"Write and read", "write read work transaction table"},
-    {"Manage", "scope stream group bookmark schema flink"},
+    {"Manage", "scope stream group bookmark schema flink export apply"},
     {"Run a server", "standalone node controller segmentstore"},
-    {"Operate", "top cluster storage mirror user secrets settings metrics"},
+    {"Operate", "top cluster storage backup restore mirror user secrets settings metrics"},
     {"Diagnose", "admin bench wire-check"},
 });
 

@@ -8,6 +8,16 @@
 
 namespace millrace::cli {
 
+records::SchemaRequest registry_request(records::SchemaRequest::Action action, const std::string& scope,
+                                        const std::string& subject, std::uint32_t number) {
+    records::SchemaRequest request;
+    request.set_action(action);
+    request.set_scope(scope);
+    request.set_subject(subject);
+    request.set_number(static_cast<std::int32_t>(number));
+    return request;
+}
+
 Result<records::SchemaReply> exchange_with_registry(const CommandLine& line, const records::SchemaRequest& request) {
     MR_TRY(const std::string body,
            call_controller(line, schema::method_for(request), request.SerializeAsString(), "schemas"));
@@ -32,6 +42,22 @@ Result<std::int32_t> parse_schema_version(const std::string& text) {
     if (text == "latest") return schema::kNewestVersion;
     if (const auto number = parse_number<std::int32_t>(text); number && *number > 0) return *number;
     return schema::invalid(schema::shown(text) + " is no version: use a number from 1, or latest");
+}
+
+Result<void> add_schema_reference(std::string_view text, records::SchemaRecord& record) {
+    records::SchemaRecord::Reference& reference = *record.add_references();
+    const std::string name{take_until(text, '=')};
+    if (std::string scratch; text.empty() || !schema::append_string(scratch, name)) {
+        return schema::invalid("--reference takes NAME=SUBJECT or NAME=SUBJECT@VERSION");
+    }
+    reference.set_name(name);
+    const std::size_t at = text.rfind('@');
+    MR_TRY_VOID(schema::check_subject(text.substr(0, at)));
+    reference.set_subject(std::string{text.substr(0, at)});
+    MR_TRY(const std::int32_t number,
+           parse_schema_version(at == text.npos ? "latest" : std::string{text.substr(at + 1)}));
+    reference.set_number(static_cast<std::uint32_t>(std::max(number, 0)));
+    return ok();
 }
 
 Result<std::string> subject_of(const CommandLine& line, const StreamName& stream) {

@@ -46,9 +46,9 @@ FROM runtime AS bundled
 COPY scripts/packages.sh scripts/librdkafka.sh /tmp/millrace/scripts/
 ARG LICENCES=/bundled/share/doc/millrace/licences
 RUN /tmp/millrace/scripts/librdkafka.sh /bundled/lib/millrace $LICENCES
-# The executable contains these libraries, which consist of headers. Boost's licence asks for no notice there.
-RUN apt-get install -y --no-install-recommends libcli11-dev nlohmann-json3-dev \
-    && for name in libcli11-dev nlohmann-json3-dev; do cp /usr/share/doc/$name/copyright $LICENCES/$name.txt || exit; done \
+# The executable contains these libraries. Boost's licence asks for no notice there.
+RUN apt-get install -y --no-install-recommends libcli11-dev libyaml-dev nlohmann-json3-dev \
+    && for name in libcli11-dev libyaml-dev nlohmann-json3-dev; do cp /usr/share/doc/$name/copyright $LICENCES/$name.txt || exit; done \
     && cp /usr/share/common-licenses/Apache-2.0 $LICENCES/../LICENSE
 
 FROM ${BASE} AS build

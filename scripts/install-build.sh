@@ -14,7 +14,7 @@ packages=(
     libgrpc++-dev protobuf-compiler-grpc libprotobuf-dev libprotoc-dev protobuf-compiler
     librocksdb-dev libzookeeper-mt-dev
     libcurl4-openssl-dev libssl-dev libpugixml-dev zlib1g-dev libzstd-dev liblz4-dev libsnappy-dev
-    libspdlog-dev libcli11-dev nlohmann-json3-dev libre2-dev
+    libspdlog-dev libcli11-dev nlohmann-json3-dev libre2-dev libyaml-dev
     libgtest-dev libgmock-dev
     # Only its header: `millrace mirror` loads the library when it needs it.
     librdkafka-dev

@@ -120,7 +120,8 @@ void add_bookmark_commands(CLI::App& root, CommandLine& line) {
         const std::optional<int> code = confirm_loss(given, *confirmation, preview);
         return code ? *code : remove_bookmark(given, name, bookmarks);
     };
-    add_confirmation_options(*add("delete", "Delete a bookmark; a program that has it open can commit no more", remove), *confirmation);
+    add_confirmation_options(*add("delete", "Delete a bookmark; a program that has it open can commit no more", remove),
+                             *confirmation);
 }
 
 }  // namespace millrace::cli

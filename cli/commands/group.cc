@@ -8,6 +8,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/commands.h"
+#include "cli/commands/group_positions.h"
 #include "cli/commands/kafka_group.h"
 #include "cli/commands/listing.h"
 #include "cli/commands/previews.h"
@@ -131,7 +132,7 @@ struct GroupCommand {
         if (!arguments.confirmation.is_dry_run && (stays || (has_others && place->position))) {
             if (const auto recovered = groups.recover_readers(name); !recovered) return fail(line, recovered.error());
         }
-        if (stays || has_others) config = current_config();
+        if (stays || has_others) config = config_at_stored_positions(client, name);
         if (!config) return fail(line, config.error());
         if (const auto chosen = choose_streams(*config); !chosen) return fail_usage(line, chosen.error());
         if (config->streams.empty())
@@ -150,7 +151,8 @@ struct GroupCommand {
     int remove() const {
         const Result<GroupConfig> config = client.groups().configuration(name);
         if (const auto clear = config ? refuse_namesake() : ok(); !clear) return fail(line, clear.error());
-        if (!config && config.error().is(ErrorCode::kNotFound) && (arguments.confirmation.is_dry_run || arguments.confirmation.asks()))
+        if (!config && config.error().is(ErrorCode::kNotFound) &&
+            (arguments.confirmation.is_dry_run || arguments.confirmation.asks()))
             return fail_or_try_kafka(records::KafkaGroupsRequest::DELETE, config.error());
         const auto preview = [this](Client&) { return Preview{{"deletes " + group_with_lag(client, name)}}; };
         if (const auto code = confirm_loss(line, arguments.confirmation, preview)) return *code;
@@ -191,32 +193,14 @@ private:
         if (error.is(ErrorCode::kPermissionDenied))
             return fail(line, {error.code(), error.detail() + "; for a Kafka group, add --kafka"});
         if (!error.is(ErrorCode::kNotFound) || error.fate() != Fate::kNotApplied) return fail(line, error);
-        return run_kafka_group(
-            line, {action, arguments.group, arguments.reset_to, arguments.streams, arguments.is_forced, arguments.confirmation}, error);
+        return run_kafka_group(line,
+                               {action, arguments.group, arguments.reset_to, arguments.streams, arguments.is_forced,
+                                arguments.confirmation},
+                               error);
     }
 
     Result<StreamName> parse_stream(const std::string& text) const {
         return parse_stream_name(line, text.find('/') == std::string::npos ? name.scope + "/" + text : text);
-    }
-
-    // Starts each stream at its stored position and a recreated one at its head, and leaves out deleted ones.
-    Result<GroupConfig> current_config() const {
-        MR_TRY(const GroupDescription group, client.groups().describe(name));
-        GroupConfig config = group.config;
-        config.streams.clear();
-        for (std::size_t i = 0; i < group.streams.size(); ++i) {
-            GroupStream source = group.config.streams.at(i);
-            source.from = group.streams[i].position;
-            if (group.streams[i].deleted) {
-                const auto again = client.streams().configuration(source.stream);
-                if (!again && !again.error().is(ErrorCode::kNotFound)) return again.error();
-                // The group's end precedes all events of a new stream.
-                if (!again || source.until) continue;
-                source.from.reset();
-            }
-            config.streams.push_back(std::move(source));
-        }
-        return config;
     }
 
     Result<void> choose_streams(GroupConfig& config) const {
@@ -314,8 +298,8 @@ int run_group_command(const CommandLine& line, const GroupArguments& arguments, 
     if (arguments.is_kafka && !kafka_action)
         return print_kafka_groups(line, arguments.list.scope.value_or(""), arguments.list.wants_details(line));
     if (arguments.is_kafka)
-        return run_kafka_group(
-            line, {*kafka_action, arguments.group, arguments.reset_to, arguments.streams, arguments.is_forced, arguments.confirmation});
+        return run_kafka_group(line, {*kafka_action, arguments.group, arguments.reset_to, arguments.streams,
+                                      arguments.is_forced, arguments.confirmation});
     if (action == nullptr && arguments.list.wants_details(line)) return list_groups_in_detail(line, arguments.list);
     auto client = connect(line);
     if (!client) return fail_usage(line, client.error());
@@ -328,6 +312,25 @@ int run_group_command(const CommandLine& line, const GroupArguments& arguments, 
 }
 
 }  // namespace
+
+Result<GroupConfig> config_at_stored_positions(Client& client, const GroupName& name) {
+    MR_TRY(const GroupDescription group, client.groups().describe(name));
+    GroupConfig config = group.config;
+    config.streams.clear();
+    for (std::size_t i = 0; i < group.streams.size(); ++i) {
+        GroupStream source = group.config.streams.at(i);
+        source.from = group.streams[i].position;
+        if (group.streams[i].deleted) {
+            const auto again = client.streams().configuration(source.stream);
+            if (!again && !again.error().is(ErrorCode::kNotFound)) return again.error();
+            // The group's end precedes all events of a new stream.
+            if (!again || source.until) continue;
+            source.from.reset();
+        }
+        config.streams.push_back(std::move(source));
+    }
+    return config;
+}
 
 void add_group_commands(CLI::App& root, CommandLine& line) {
     CLI::App* group =

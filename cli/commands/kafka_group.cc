@@ -22,14 +22,6 @@ namespace {
 
 using KafkaRequest = records::KafkaGroupsRequest;
 
-Result<records::KafkaGroups> call_kafka_groups(const CommandLine& line, const KafkaRequest& request) {
-    Result<records::KafkaGroups> reply = Error{ErrorCode::kCancelled, "interrupted before the controller answered"};
-    MR_TRY_VOID(with_controllers(line, [&](Runtime, client::ControllerClient& controllers) -> Task<void> {
-        reply = co_await server::ask_kafka_groups(controllers, request);
-    }));
-    return reply;
-}
-
 // Kafka's clients choose these texts, so they may hold control characters.
 std::string kafka_text(const std::string& text) { return text.empty() ? "-" : TableText{}.field(text); }
 std::string kafka_number(std::int64_t number) {
@@ -251,13 +243,35 @@ OldOffsets old_offsets(const records::KafkaGroup& group, const KafkaRequest& cha
 Preview preview_kafka_change(const records::KafkaGroup& group, const KafkaRequest& change) {
     if (change.action() == KafkaRequest::DELETE) return {{"deletes " + kafka_group_with_lag(group)}};
     const std::int64_t lag = change.to() == KafkaRequest::HEAD ? 0 : old_offsets(group, change).lag;
-    return {{"resets " + kafka_group_with_lag(group),
-             (change.to() == KafkaRequest::TIME ? "  skips up to " : "  skips ") +
-                 counted_with_commas(static_cast<std::uint64_t>(lag), "record")},
-            lag > 0 || (group.lag_unknown() && change.to() != KafkaRequest::HEAD)};
+    return {
+        {"resets " + kafka_group_with_lag(group), (change.to() == KafkaRequest::TIME ? "  skips up to " : "  skips ") +
+                                                      counted_with_commas(static_cast<std::uint64_t>(lag), "record")},
+        lag > 0 || (group.lag_unknown() && change.to() != KafkaRequest::HEAD)};
 }
 
 }  // namespace
+
+Result<records::KafkaGroups> call_kafka_groups(const CommandLine& line, const KafkaRequest& request) {
+    Result<records::KafkaGroups> reply = Error{ErrorCode::kCancelled, "interrupted before the controller answered"};
+    MR_TRY_VOID(with_controllers(line, [&](Runtime, client::ControllerClient& controllers) -> Task<void> {
+        reply = co_await server::ask_kafka_groups(controllers, request);
+    }));
+    return reply;
+}
+
+Result<records::KafkaGroup> describe_kafka_group(const CommandLine& line, const std::string& group) {
+    MR_TRY(const KafkaRequest request, request_about(group, {}));
+    MR_TRY(const records::KafkaGroups reply, call_kafka_groups(line, request));
+    return reply.groups(0);
+}
+
+Result<KafkaRequest> share_creation(const CommandLine& line, const KafkaGroupWords& words,
+                                    const ShareGroupWords& share) {
+    MR_TRY(KafkaRequest request, request_about(words.group, share));
+    MR_TRY_VOID(add_reset(line, words, request));
+    server::make_share_creation(request);
+    return request;
+}
 
 std::string kafka_group_with_lag(const records::KafkaGroup& group) {
     return (group.type() == "share" ? "queue " : "Kafka group ") + kafka_name(group) + ", with " +
@@ -275,24 +289,21 @@ Result<GroupName> parse_kafka_group(const std::string& text) {
 
 int create_share_group(const CommandLine& line, const KafkaGroupWords& words, const ShareGroupWords& share,
                        bool if_not_exists) {
-    Result<KafkaRequest> request = request_about(words.group, share);
+    const Result<KafkaRequest> request = share_creation(line, words, share);
     if (!request) return fail_usage(line, request.error());
-    if (const Result<void> parsed = add_reset(line, words, *request); !parsed) return fail_usage(line, parsed.error());
     const auto refuse = [&](const Error& error) {
-        request->set_action(KafkaRequest::DESCRIBE);
         const auto found =
-            if_not_exists && error.is(ErrorCode::kAlreadyExists) ? call_kafka_groups(line, *request) : error;
-        const bool is_there = found && found->groups(0).type() == "share";
+            if_not_exists && error.is(ErrorCode::kAlreadyExists) ? describe_kafka_group(line, words.group) : error;
+        const bool is_there = found && found->type() == "share";
         return is_there ? report_group_change(line, *request, "created", false) : fail(line, error);
     };
     // A group that exists must not get a topic for dead letters.
     const auto is_taken = [](const records::KafkaGroup& group) {
         return group.type() == "share" || group.member_count() > 0 || !group.topics().empty();
     };
-    if (const auto found = call_kafka_groups(line, *request); found && is_taken(found->groups(0)))
+    if (const auto found = describe_kafka_group(line, words.group); found && is_taken(*found))
         return refuse({ErrorCode::kAlreadyExists, "group '" + kafka_text(words.group) + "' exists already"});
     if (const Result<void> checked = check_sources(line, *request, share); !checked) return fail(line, checked.error());
-    server::make_share_creation(*request);
     if (const auto reply = change_kafka_group(line, *request, share); !reply) return refuse(reply.error());
     return report_group_change(line, *request, "created", true);
 }
@@ -389,13 +400,12 @@ int run_kafka_group(const CommandLine& line, const KafkaGroupWords& words, std::
 }
 
 Result<void> refuse_kafka_namesake(const CommandLine& line, const std::string& group) {
-    const Result<KafkaRequest> request = request_about(group, {});
-    const auto found = request ? call_kafka_groups(line, *request) : request.error();
+    const auto found = describe_kafka_group(line, group);
     // Other errors mean that the server has no such group for this user.
     constexpr std::array kNoAnswer{ErrorCode::kUnavailable, ErrorCode::kTimedOut, ErrorCode::kCancelled};
     if (!found && std::ranges::count(kNoAnswer, found.error().code()) == 0) return ok();
     if (!found) return Error{found.error().code(), found.error().detail() + "; for the reader group, add --no-kafka"};
-    const std::string kind = found->groups(0).type() == "share" ? "share group" : "Kafka group";
+    const std::string kind = found->type() == "share" ? "share group" : "Kafka group";
     return Error{ErrorCode::kFailedPrecondition,
                  group + " names both a " + kind + " and a reader group. Choose one with --kafka or --no-kafka"};
 }

@@ -30,6 +30,12 @@ struct ShareGroupWords {
 
 // Parses SCOPE/ID. The id may be any text.
 Result<GroupName> parse_kafka_group(const std::string& text);
+Result<records::KafkaGroups> call_kafka_groups(const CommandLine& line, const records::KafkaGroupsRequest& request);
+Result<records::KafkaGroup> describe_kafka_group(const CommandLine& line, const std::string& group);
+// Builds the request of `group create --share`, without a call.
+Result<records::KafkaGroupsRequest> share_creation(const CommandLine& line, const KafkaGroupWords& words,
+                                                   const ShareGroupWords& share);
+
 // These return the exit code.
 int retry_share_group(const CommandLine& line, const std::string& group);
 int create_share_group(const CommandLine& line, const KafkaGroupWords& words, const ShareGroupWords& share,

@@ -14,7 +14,6 @@
 #include "proto/controller/topic_calls.h"
 #include "proto/records/topic_calls.pb.h"
 
-
 namespace millrace::cli {
 namespace {
 
@@ -64,7 +63,8 @@ void add_dependents(const CommandLine& line, Client& client, const StreamName& t
                 add(group_with_lag(client, {scope, name}, is_scope ? nullptr : &target));
         }
         for (const BookmarkDescription& bookmark : found(client.bookmarks().list(scope))) {
-            const auto one = std::ranges::find_if(bookmark.streams, [&](auto& it) { return is_hit(it.position.stream); });
+            const auto one =
+                std::ranges::find_if(bookmark.streams, [&](auto& it) { return is_hit(it.position.stream); });
             if (one != bookmark.streams.end() && bookmark.reader.empty())
                 add("bookmark " + scope + "/" + bookmark.name + ", with " + amount_text(one->unread_bytes) + " unread");
         }
@@ -165,7 +165,8 @@ Result<Preview> preview_retention(const CommandLine& line, Client& client, const
     if (begins_compaction)
         preview.lines.push_back("compacts the " + amount_text(all) + " of " + name + " to each key's newest record");
     if (!excesses.empty()) {
-        const ByteCount excess = std::ranges::count(excesses, ByteCount{}) > 0 ? ByteCount{} : std::ranges::max(excesses);
+        const ByteCount excess =
+            std::ranges::count(excesses, ByteCount{}) > 0 ? ByteCount{} : std::ranges::max(excesses);
         preview.lines.push_back("sets " + name + " " + spelled(after, true) + ": about " + amount_text(excess) +
                                 " of its " + amount_text(all) + " are beyond that, and will be deleted");
     }
@@ -183,8 +184,8 @@ Result<Preview> preview_scope_deletion(const CommandLine& line, Client& client, 
         const auto names = names_in_scope(line, client, scope, kind);
         if (!names) preview.lines.push_back("deletes any " + plural(2, kind) + ": " + names.error().detail());
         for (const std::string& name : names ? *names : std::vector<std::string>{}) {
-            const auto table = kind == std::string{"table"} ? preview_table_deletion(client, {scope, name})
-                                                            : Result<Preview>{};
+            const auto table =
+                kind == std::string{"table"} ? preview_table_deletion(client, {scope, name}) : Result<Preview>{};
             preview.lines.push_back(table ? table->lines.front()
                                           : "deletes " + (kind + (" " + scope)) + "/" + TableText{}.field(name));
         }
@@ -226,7 +227,8 @@ Preview preview_reset(Client& client, const GroupName& group, const std::vector<
         if (old.deleted) continue;
         const auto next = std::ranges::find(starts, stream, &GroupStream::stream);
         if (next == starts.end()) {
-            preview.lines.push_back("  leaves " + stream.to_string() + " with " + amount_text(old.unread_bytes) + " unread");
+            preview.lines.push_back("  leaves " + stream.to_string() + " with " + amount_text(old.unread_bytes) +
+                                    " unread");
             preview.has_loss = true;
             continue;
         }
@@ -235,7 +237,8 @@ Preview preview_reset(Client& client, const GroupName& group, const std::vector<
         const auto unread_from = [&](const std::optional<Position>& from) -> Result<std::vector<BatchRange>> {
             MR_TRY(const Position end, tail);
             auto ranges = client.batch_ranges(stream, {from, end});
-            return ranges || !ranges.error().is(ErrorCode::kTruncated) ? ranges : client.batch_ranges(stream, {{}, end});
+            return ranges || !ranges.error().is(ErrorCode::kTruncated) ? ranges
+                                                                       : client.batch_ranges(stream, {{}, end});
         };
         const auto before = unread_from(old.position);
         const auto after = unread_from(next->from);

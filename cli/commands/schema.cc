@@ -69,22 +69,6 @@ void remark_on_missing_stream(const CommandLine& line, const std::string& target
     remark(line, "stream " + target + " does not exist; the schema will apply to a stream of that name");
 }
 
-Result<void> add_schema_reference(std::string_view text, records::SchemaRecord& record) {
-    records::SchemaRecord::Reference& reference = *record.add_references();
-    const std::string name{take_until(text, '=')};
-    if (std::string scratch; text.empty() || !schema::append_string(scratch, name)) {
-        return schema::invalid("--reference takes NAME=SUBJECT or NAME=SUBJECT@VERSION");
-    }
-    reference.set_name(name);
-    const std::size_t at = text.rfind('@');
-    MR_TRY_VOID(schema::check_subject(text.substr(0, at)));
-    reference.set_subject(std::string{text.substr(0, at)});
-    MR_TRY(const std::int32_t number,
-           parse_schema_version(at == text.npos ? "latest" : std::string{text.substr(at + 1)}));
-    reference.set_number(static_cast<std::uint32_t>(std::max(number, 0)));
-    return ok();
-}
-
 Result<SchemaRequest> schema_request(const CommandLine& line, const SchemaArguments& arguments, bool needs_subject) {
     SchemaRequest request;
     if (arguments.target.find('/') != std::string::npos) {
@@ -249,7 +233,9 @@ void add_schema_commands(CLI::App& root, CommandLine& line) {
                 if (!request && request.error().is(ErrorCode::kInvalidArgument))
                     return fail_usage(line, request.error());
                 if (!request) return fail(line, request.error());
-                const auto preview = [&](Client&) { return preview_schema_deletion(line, *request, arguments->permanent); };
+                const auto preview = [&](Client&) {
+                    return preview_schema_deletion(line, *request, arguments->permanent);
+                };
                 if (action == delete_schemas) {
                     if (const auto code = confirm_loss(line, arguments->confirmation, preview)) return *code;
                 }

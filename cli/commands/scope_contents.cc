@@ -19,15 +19,14 @@ Result<std::vector<std::string>> names_in_scope(const CommandLine& line, Client&
         }
     } else if (kind == "queue") {
         MR_TRY(const records::KafkaGroups list, list_kafka_groups(line, scope));
-        if (!list.troubles().empty()) return Error{ErrorCode::kUnavailable, "queues may be missing: " + list.troubles(0)};
+        if (!list.troubles().empty())
+            return Error{ErrorCode::kUnavailable, "queues may be missing: " + list.troubles(0)};
         for (const records::KafkaGroup& one : list.groups()) {
             if (one.type() == "share") names.push_back(one.id());
         }
     } else {
-        records::SchemaRequest request;
-        request.set_scope(scope);
-        request.set_action(records::SchemaRequest::LIST_SUBJECTS);
-        MR_TRY(const records::SchemaReply reply, call_registry(line, request));
+        MR_TRY(const auto reply,
+               call_registry(line, registry_request(records::SchemaRequest::LIST_SUBJECTS, scope, "")));
         for (const records::SchemaReply::Version& one : reply.versions()) names.push_back(one.subject());
     }
     return names;

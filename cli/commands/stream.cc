@@ -495,7 +495,7 @@ void add_stream_commands(CLI::App& root, CommandLine& line) {
     add("seal", "Seal a stream: it accepts no more events but stays readable",
         "Examples:\n  millrace stream seal logs/dpkg", seal_stream);
     CLI::App* remove = add("delete", "Delete a stream and its events; it must be sealed unless you give --seal",
-        "Examples:\n  millrace stream delete logs/dpkg --seal", delete_stream);
+                           "Examples:\n  millrace stream delete logs/dpkg --seal", delete_stream);
     remove->add_flag("--seal", arguments->seals_first, "Seal the stream first; its writers fail");
     for (CLI::App* command : {truncate, remove}) add_confirmation_options(*command, arguments->topic.confirmation);
     add_stream_epochs_command(*stream, line);

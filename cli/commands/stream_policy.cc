@@ -30,14 +30,6 @@ Result<std::int64_t> parse_kept(std::string_view option, const std::string& text
     return static_cast<std::int64_t>(size->bytes);
 }
 
-std::string spell_kept(std::int64_t amount, Retention type, bool in_days = true) {
-    constexpr std::int64_t kDayMs = 86'400'000;
-    if (type == Retention::kMilliseconds && in_days && amount > 0 && amount % kDayMs == 0)
-        return std::to_string(amount / kDayMs) + "d";
-    if (type == Retention::kMilliseconds) return config::to_string(config::Duration{std::chrono::milliseconds{amount}});
-    return config::to_string(config::ByteSize{static_cast<std::uint64_t>(amount)});
-}
-
 // CLI::Range would say that "1.5" or "10k" is out of range.
 CLI::Validator positive_count() {
     const CLI::Range range{1, INT32_MAX};
@@ -171,6 +163,14 @@ Result<RetentionPolicy> apply_retention(const PolicyWords& words, RetentionPolic
 }
 
 }  // namespace
+
+std::string spell_kept(std::int64_t amount, Retention type, bool in_days) {
+    constexpr std::int64_t kDayMs = 86'400'000;
+    if (type == Retention::kMilliseconds && in_days && amount > 0 && amount % kDayMs == 0)
+        return std::to_string(amount / kDayMs) + "d";
+    if (type == Retention::kMilliseconds) return config::to_string(config::Duration{std::chrono::milliseconds{amount}});
+    return config::to_string(config::ByteSize{static_cast<std::uint64_t>(amount)});
+}
 
 bool PolicyWords::empty() const {
     return !min_segments && !scaling && !target_rate && !scale_factor && !retention && !keep_at_least &&

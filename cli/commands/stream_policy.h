@@ -44,6 +44,8 @@ TopicSettingChanges limit_changes(const PolicyWords& words, const RetentionPolic
 // Says how apply() read each amount of a retention that people may mean otherwise, such as "7" or "6m".
 std::vector<std::string> doubtful_amounts(const PolicyWords& words, const RetentionPolicy& applied);
 
+// "7d" or "10GiB", exactly.
+std::string spell_kept(std::int64_t amount, RetentionPolicy::By type, bool in_days = true);
 // "scaled by hand", "to be split at 1000 events/s (scale factor 2)"
 std::string spelled(const ScalingPolicy& policy);
 // "no retention", "to keep at least 168h and at most 720h". With `in_days`, whole days read "7d".

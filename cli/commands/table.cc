@@ -314,7 +314,7 @@ void add_table_commands(CLI::App& root, CommandLine& line) {
     add("describe", &TableCommand::describe, "Show a table's configuration and its number of entries",
         "Examples:\n  millrace table describe shop/prices");
     CLI::App& drop = add("delete", &TableCommand::delete_table, "Delete a table with all its entries",
-        "Examples:\n  millrace table delete shop/prices");
+                         "Examples:\n  millrace table delete shop/prices");
     add_confirmation_options(drop, arguments->confirmation);
 }
 

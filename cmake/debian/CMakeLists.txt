@@ -31,8 +31,8 @@ foreach(package IN LISTS CPACK_COMPONENTS_ALL)
   install_for(${package} FILES copyright ${prepared}/changelog.gz DESTINATION share/doc/${CPACK_DEBIAN_${name}_PACKAGE_NAME})
 endforeach()
 install_for(millrace DIRECTORY ${PROJECT_SOURCE_DIR}/docs/ DESTINATION share/doc/millrace)
-# The executable contains these libraries, which consist of headers.
-millrace_install_licences(share/doc/millrace/licences "libboost1.*[0-9]-dev;libcli11-dev;nlohmann-json3-dev"
+# The executable contains these libraries.
+millrace_install_licences(share/doc/millrace/licences "libboost1.*[0-9]-dev;libcli11-dev;libyaml-dev;nlohmann-json3-dev"
   COMPONENT millrace EXCLUDE_FROM_ALL)
 install_for(libmillrace_dev DIRECTORY ${PROJECT_SOURCE_DIR}/client/examples DESTINATION share/doc/libmillrace-dev)
 

@@ -1,0 +1,31 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Runs a command as a person does who answers its question."""
+
+import os
+import pty
+import subprocess
+import tty
+
+from lib.harness import PATIENCE_S, Result, spawn
+
+
+def run_at_terminal(*arguments, controller, answer):
+    """stdin and stderr are a terminal, on which `answer` and Enter are typed. Without an answer, a question hangs."""
+    screen, terminal = pty.openpty()
+    tty.setraw(terminal)
+    if answer is not None:
+        os.write(screen, answer.encode() + b"\n")
+    with spawn(*arguments, controller=controller, stdin=terminal, stderr=terminal, stdout=subprocess.PIPE) as process:
+        os.close(terminal)
+        try:
+            out, _ = process.communicate(timeout=PATIENCE_S)
+        finally:
+            process.kill()
+    shown = b""
+    try:
+        while part := os.read(screen, 65536):
+            shown += part
+    except OSError:  # Linux ends a terminal's output with EIO
+        pass
+    os.close(screen)
+    return Result(process.returncode, out, shown.decode())

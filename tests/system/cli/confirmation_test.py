@@ -1,0 +1,115 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Commands that delete data or skip a backlog: their question at a terminal, --yes and --dry-run."""
+
+import json
+import re
+import shlex
+import unittest
+
+from lib.harness import SystemTest, run
+from lib.terminals import run_at_terminal
+
+# Each event takes 100 bytes with its header.
+EVENTS = b"".join(b"%092d\n" % number for number in range(9))
+
+
+class ConfirmationTest(SystemTest):
+    def setUp(self):
+        super().setUp()
+        self.controller = self.server().controller
+        self.out("scope create s")
+        self.out("stream create s/web")
+        self.out("write s/web", stdin=EVENTS)
+        self.out("group create s/indexer web")
+
+    def cli(self, line, stdin=b""):
+        return run(*shlex.split(line), controller=self.controller, stdin=stdin)
+
+    def out(self, line, stdin=b""):
+        return self.done(self.cli(line, stdin)).out.decode()
+
+    def typed(self, line, answer):
+        return run_at_terminal(*shlex.split(line), controller=self.controller, answer=answer)
+
+    def unread(self):
+        return json.loads(self.out("group describe s/indexer -o json"))["unread_bytes"]
+
+    def add_topic(self):
+        self.out("stream create s/my_orders --partitions 1")
+        self.out("write s/my_orders --key k", stdin=EVENTS)
+        self.out("group create s/mail my_orders --share")
+
+    def test_a_dry_run_and_a_refusal_show_the_loss_and_change_nothing(self):
+        self.add_topic()
+        self.out("scope create other")
+        self.out("group create other/audit s/web")
+        self.out("read s/web --count 3 --bookmark mark --save-position " + self.path("third"))
+        self.out("table create s/prices")
+        self.out("table put s/prices apple 1")
+        self.out("schema register s/web - --type avro", stdin=b'"string"')
+        readers = ("s/indexer, with 900 B unread", "group other/audit", "bookmark s/mark, with 600 B unread")
+        queue = "queue s/mail, with 9 unread records"
+        cases = {
+            "stream delete s/web --seal": ("deletes stream s/web with 900 B", *readers),
+            "stream truncate s/web --at tail": ("deletes 900 B of stream s/web", *readers),
+            f"stream truncate s/web --at @{self.path('third')}": ("deletes 300 B of stream s/web, which has 900 B",),
+            "stream update s/web --retention 200B": ("about 700 B of its 900 B", *readers),
+            "stream update s/web --keep-at-most 1h": ("at most 1h: about 0 B of its 900 B",),
+            "stream update s/my_orders --retention 1B": ("at least 1B", queue),
+            "stream update s/my_orders --set retention.ms=5000": ("at least 5s", queue),
+            "stream update s/my_orders --set cleanup.policy=compact": ("each key's newest record", queue),
+            "scope delete s --recursive": ("s/prices with 1 entry", "deletes schema s/web-value", queue, *readers),
+            "table delete s/prices": ("deletes table s/prices with 1 entry",),
+            "bookmark delete s/mark": ("600 B unread",),
+            "schema delete s/web --permanent": ("1 version of web-value permanently",),
+            "group delete s/indexer": ("deletes group s/indexer, with 900 B unread",),
+            "group delete s/mail": ("deletes " + queue,),
+            "group reset s/indexer --to tail": ("skips 900 B and repeats 0 B",),
+            "group reset s/indexer --to 2999-01-01T00:00Z": ("skips 900 B",),
+            "group reset s/indexer --to current --stream my_orders": ("leaves s/web with 900 B unread",),
+            "group reset s/mail --to tail": ("skips 9 records",),
+        }
+        views = ("stream describe s/web", "stream describe s/my_orders", "group list", "bookmark list", "table list")
+        before = [self.out(view) for view in (*views, "schema list s")]
+        for line, parts in cases.items():
+            with self.subTest(line):
+                effects = "\n".join(json.loads(self.out(line + " --dry-run -o json"))["effects"])
+                self.assertNotIn("may have other readers", effects)
+                for part in parts:
+                    self.assertIn(part, effects)
+                self.refused(self.typed(line, ""), 1, effects + "\nContinue? [y/N]", "nothing has changed")
+        self.assertEqual([self.out(view) for view in (*views, "schema list s")], before)
+
+    def test_an_answer_or_yes_or_a_script_goes_ahead(self):
+        ways = (lambda line: self.typed(line, "Y"), lambda line: self.typed(line + " --yes", None), self.cli)
+        for way in ways:
+            self.done(way("stream truncate s/web --at tail"))
+            self.assertEqual(self.out("read s/web"), "")
+            self.out("write s/web", stdin=EVENTS)
+        self.done(self.typed("scope delete s --recursive", "yes"))
+        self.refused(self.cli("scope list s"), 1, "does not exist")
+
+    def test_a_change_without_a_loss_has_no_question(self):
+        self.out("stream update s/web --retention 7d")
+        self.out("read s/web --group indexer")
+        for line in ("stream update s/web --retention 30d", "stream update s/web --retention none"):
+            self.done(self.typed(line, None))
+        self.done(self.typed("group reset s/indexer --to head", None))
+        self.assertEqual(self.unread(), 900)
+        self.refused(self.typed("stream delete s/web", None), 1, "--seal")
+        self.refused(self.typed("scope delete s", None), 1, "is not empty")
+        for line in ("stream delete s/x --seal", "group delete s/x", "table delete s/x", "scope delete x --recursive"):
+            self.refused(self.typed(line, None), 1, "does not exist")
+
+    def test_a_reset_prints_the_way_back(self):
+        self.out("read s/web --group indexer --count 4")
+        reset = self.done(self.cli("group reset s/indexer --to tail"))
+        self.assertEqual((reset.out, self.unread()), (b"group s/indexer reset\n", 0))
+        self.out(re.search(r"to undo: millrace (.*)", reset.err)[1])
+        self.assertEqual(self.out("read s/web --group indexer").encode(), EVENTS[4 * 93 :])
+        self.add_topic()
+        self.assertIn("\nmy_orders,0,0\n", self.done(self.cli("group reset s/mail --to tail")).err)
+
+
+if __name__ == "__main__":
+    unittest.main()
