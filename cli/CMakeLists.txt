@@ -17,6 +17,7 @@ millrace_library(cli
     commands/confirmation.cc commands/previews.cc commands/scope_contents.cc
     commands/apply.cc commands/apply_plan.cc commands/apply_schemas.cc commands/export.cc commands/scope_file.cc
     commands/yaml_text.cc
+    commands/name_completion.cc
     commands/read.cc commands/reader_lock.cc
     commands/schema.cc commands/scope.cc
     commands/secrets_command.cc commands/servers.cc commands/settings_command.cc commands/stream.cc

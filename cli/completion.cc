@@ -77,6 +77,19 @@ _millrace() {
         case $command in @PATHS@) paths=yes ;; esac
     fi
     COMPREPLY=($(compgen -W "$words" -- "$current"))
+    if [[ $current != -* ]]; then
+        # Bash splits an address at its colons, and an option at its equals sign.
+        local typed=()
+        for ((i = 1; i <= COMP_CWORD; i++)); do
+            if [[ ${#typed[@]} -gt 0 && (${COMP_WORDS[i]} == [:=] || ${COMP_WORDS[i-1]} == [:=]) ]]; then
+                typed[-1]+=${COMP_WORDS[i]}
+            else
+                typed+=("${COMP_WORDS[i]/#\~/$HOME}")
+            fi
+        done
+        mapfile -t -O ${#COMPREPLY[@]} COMPREPLY < <(millrace __complete "${typed[@]}" </dev/null 2>/dev/null)
+        [[ ${COMPREPLY[0]-} != */ ]] || compopt -o nospace 2>/dev/null
+    fi
     if [[ -n $paths && $current != -* ]]; then
         compopt -o filenames 2>/dev/null
         mapfile -t -O ${#COMPREPLY[@]} COMPREPLY < <(compgen -f -- "$current")
@@ -85,7 +98,7 @@ _millrace() {
 complete -F _millrace millrace
 )";
 
-constexpr std::string_view kZsh = R"(#compdef millrace
+constexpr std::string_view kZsh = R"zsh(#compdef millrace
 # Completion of millrace for zsh: source <(millrace completion zsh), or as _millrace in a directory of $fpath.
 _millrace() {
     local command='' commands value='' choices='' paths='' i
@@ -104,10 +117,14 @@ _millrace() {
         case $command in @PATHS@) paths=yes ;; esac
     fi
     compadd -- ${=choices}
+    local -a typed=("${(@Q)words[2,CURRENT]}") names
+    names=(${(f)"$(millrace __complete "${(@)typed/#\~/$HOME}" </dev/null 2>/dev/null)"})
+    compadd -S '' -- ${(M)names:#*/}
+    compadd -- ${names:#*/}
     [[ -z $paths ]] || _files
 }
 if [[ $funcstack[1] == _millrace ]]; then _millrace "$@"; else compdef _millrace millrace; fi
-)";
+)zsh";
 
 // Replaces each @NAME@ placeholder in the script template.
 std::string filled(std::string_view frame, const std::vector<std::pair<std::string_view, std::string>>& parts) {
@@ -146,7 +163,11 @@ function __millrace_at
     set -l next $words[(math (count $wanted) + 1)]
     not contains -- "$next" $argv[2..-1]
 end
-complete -c millrace -f
+function __millrace_names
+    set -l current (commandline -ct)
+    millrace __complete (commandline -opc | string replace -r '^~' $HOME)[2..-1] "$current" </dev/null 2>/dev/null
+end
+complete -c millrace -f -a '(__millrace_names)'
 )";
 
 }  // namespace
@@ -183,6 +204,7 @@ std::string fish_completion(const CLI::App& root) {
             if (const auto choices = choices_of(*option); takes_value(*option) && !choices.empty()) {
                 script += " -a " + fish_quoted(join(choices, " "));
             }
+            if (option->check_lname("stream") || option->check_lname("group")) script += " -a '(__millrace_names)'";
             script += "\n";
         }
         for (const CLI::Option* argument : positionals_of(command)) {

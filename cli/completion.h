@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Generates shell completion scripts from the command tree. They complete commands, options, option values and file
-// names. Pure.
+// names, and run complete_names() for the server's. Pure.
 #pragma once
 
 #include <string>

@@ -13,6 +13,7 @@
 #include "cli/client_profile.h"
 #include "cli/command_tree.h"
 #include "cli/commands.h"
+#include "cli/commands/name_completion.h"
 #include "cli/input/json_record.h"
 #include "cli/reference_page.h"
 #include "cli/settings_options.h"
@@ -115,6 +116,9 @@ int run(const std::vector<std::string>& given) {
     CLI::App app;
     CommandLine line;
     add_commands(app, line);
+
+    if (!given.empty() && given.front() == "__complete")
+        return complete_names(app, line, {given.begin() + 1, given.end()});
 
     // CLI11 would take a program's argument in brackets for a list.
     if (const auto end = std::ranges::find(arguments, "--"); end != arguments.end()) {
