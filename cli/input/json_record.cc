@@ -14,7 +14,7 @@ Result<JsonRecord> parse_json_record(std::string_view line) {
                          "; a line is an object with payload or payload_base64, and optionally with key, headers, "
                          "timestamp and null"};
     };
-    MR_TRY(const schema::Json object, schema::Json::parse(without_byte_order_mark(line)));
+    MR_TRY(const auto object, schema::ShortLivedJson::parse(without_byte_order_mark(line)));
     if (!object.is(schema::Json::Kind::kObject)) return misshapen("it is not an object");
     JsonRecord record;
     bool has_value = false;

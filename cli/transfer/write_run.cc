@@ -84,7 +84,7 @@ void WriteRun::say(const std::string& sentence) {
 }
 
 Result<void> WriteRun::encode(std::string_view text) {
-    const Result<schema::Json> value = encoder_->parse(text);
+    const auto value = encoder_->parse(text);
     if (value && stands_for_undecoded_event(*value)) {
         return schema::invalid("it stands for an event that did not decode. Copy such events with --framing length");
     }

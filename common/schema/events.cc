@@ -26,8 +26,9 @@ std::optional<SchemaId> schema_id_of(std::string_view event) {
     return id;
 }
 
-Result<Json> EventEncoder::parse(std::string_view text) const {
-    return Json::parse(text, schema_->format() == Format::kJson ? Json::Syntax::kStrict : Json::Syntax::kEvent);
+Result<ShortLivedJson> EventEncoder::parse(std::string_view text) const {
+    return ShortLivedJson::parse(text,
+                                 schema_->format() == Format::kJson ? Json::Syntax::kStrict : Json::Syntax::kEvent);
 }
 
 Result<void> EventEncoder::encode(const Json& value, std::string& out, std::string* doubt) const {

@@ -31,7 +31,7 @@ public:
         : id_{id}, schema_{std::move(schema)}, message_{std::move(message)}, dialect_{dialect} {}
 
     // Like Json::parse(), but takes a bare NaN or Infinity if the schema's format can store them.
-    Result<Json> parse(std::string_view text) const;
+    Result<ShortLivedJson> parse(std::string_view text) const;
     // Appends one event. It takes all that EventDecoder::decode_line() prints. See Schema::encode_noting() for `doubt`.
     // Errors: those of Schema::encode(); `out` is then unchanged.
     Result<void> encode(const Json& value, std::string& out, std::string* doubt = nullptr) const;

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// JSON values that keep the digits of their numbers, and the writing of JSON text. Values and pure functions.
+// JSON values that keep the digits of their numbers, and the writing of JSON text. Any thread.
 #pragma once
 
 #include <charconv>
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "common/base/result.h"
@@ -47,9 +48,23 @@ struct Json {
     std::vector<std::uint32_t> by_key;  // indexes into an object's items
 };
 
+// The tree of one event. It hands its memory to the thread's next one, which is then several times cheaper to parse.
+class ShortLivedJson : public Json {
+public:
+    static Result<ShortLivedJson> parse(std::string_view text, Syntax syntax = Syntax::kStrict);
+    ShortLivedJson(ShortLivedJson&&) = default;
+    ~ShortLivedJson();
+
+private:
+    ShortLivedJson(Json tree, std::size_t text_bytes) : Json{std::move(tree)}, text_bytes_{text_bytes} {}
+
+    std::size_t text_bytes_;  // of all texts that the tree has held
+};
+
 // Removes the comments of C and C++ outside strings. Every other byte stays, and stays in its line.
 std::string without_comments(std::string_view text);
 
+void append_json(std::string& out, const Json& value, Json::Form form = Json::Form::kAsGiven);
 // Appends a quoted string. Returns false, and appends only a part, if the text is not UTF-8.
 bool append_string(std::string& out, std::string_view text);
 void append_base64(std::string& out, std::string_view bytes);

@@ -134,15 +134,15 @@ public:
             if (obstacle.empty()) return walk.error();
             return Error{ErrorCode::kUnsupported, "Millrace cannot validate with " + obstacle};
         }
-        out += value.dump();
+        append_json(out, value);
         return ok();
     }
 
 private:
     Result<Decoder> make_decoder(const Schema&, Dialect) const override {
         return Decoder{[](std::string_view body, std::string& out) -> Result<void> {
-            MR_TRY(const Json value, Json::parse(body));
-            out += value.dump();
+            MR_TRY(const auto value, ShortLivedJson::parse(body));
+            append_json(out, value);
             return ok();
         }};
     }

@@ -17,14 +17,14 @@ namespace {
 Error bad_event(std::string why) { return {ErrorCode::kInvalidArgument, std::move(why)}; }
 
 Result<void> encode_text(std::string_view text, const schema::EventEncoder& encoder, std::string& out) {
-    MR_TRY(const schema::Json value, encoder.parse(text));
+    MR_TRY(const auto value, encoder.parse(text));
     return encoder.encode(value, out);
 }
 
 // Appends the event that a JSON line describes.
 Result<void> unwrap_line(std::string_view line, const schema::EventEncoder* encoder, RecordFields& fields,
                          std::string& out) {
-    MR_TRY(const schema::Json object, encoder != nullptr ? encoder->parse(line) : schema::Json::parse(line));
+    MR_TRY(const auto object, encoder != nullptr ? encoder->parse(line) : schema::ShortLivedJson::parse(line));
     const auto misshapen = [] {
         return bad_event(
             "it must be an object with an optional key, and with one of text, json and data; a topic also takes "

@@ -32,8 +32,8 @@ bool holds_text(std::string_view text, std::string_view part) {
 
 void append_content(std::string& out, EventView::Format format, std::string_view bytes, bool cut) {
     if (format == EventView::Format::kJson && !cut) {
-        if (const Result<schema::Json> value = schema::Json::parse(bytes)) {
-            out.append(",\"json\":").append(value->dump());
+        if (const auto value = schema::ShortLivedJson::parse(bytes)) {
+            schema::append_json(out.append(",\"json\":"), *value);
             return;
         }
     }

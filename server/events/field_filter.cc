@@ -47,7 +47,7 @@ Result<std::optional<FieldFilter>> FieldFilter::parse(std::string_view text) {
 }
 
 bool FieldFilter::matches(std::string_view json) const {
-    const Result<schema::Json> parsed = schema::Json::parse(json, schema::Json::Syntax::kEvent);
+    const auto parsed = schema::ShortLivedJson::parse(json, schema::Json::Syntax::kEvent);
     return parsed && matches(*parsed, 0);
 }
 

@@ -1,19 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-//
-// This room is built for size, so the functions that cost less than a call have the attribute always_inline.
 #include "server/events/line_scanner.h"
 
 #include <algorithm>
-#include <bit>
 #include <cstdint>
-#include <cstring>
 #include <span>
 #include <utility>
 
 #include "common/base/base64.h"
 #include "common/base/crc32c.h"
-#include "common/base/text.h"
-#include "common/base/utf8.h"
 #include "common/schema/json.h"
 
 namespace millrace::server::events {
@@ -22,24 +16,6 @@ namespace {
 // These bounds lie well within the limits of schema::Json::parse(), which decides the lines beyond them.
 constexpr std::size_t kScannedLevelsMax = 64;
 constexpr std::size_t kScannedValuesMax = 100'000;
-// A number of this length, with an exponent of two digits, stays below 1e200 and so fits a double.
-constexpr std::ptrdiff_t kScannedNumberBytesMax = 100;
-
-// Returns the first quote, backslash, control character or byte outside ASCII, or else `end`.
-[[gnu::always_inline]] inline const char* behind_plain_ascii(const char* at, const char* end) {
-    using Sixteen = signed char __attribute__((ext_vector_type(16)));
-    using Marks = bool __attribute__((ext_vector_type(16)));
-    static_assert(std::endian::native == std::endian::little, "the lowest mark must belong to the first byte");
-    // The bytes outside ASCII are negative.
-    for (; end - at >= 16; at += 16) {
-        Sixteen bytes;
-        std::memcpy(&bytes, at, sizeof bytes);
-        const Marks marks = __builtin_convertvector((bytes < ' ') | (bytes == '"') | (bytes == '\\'), Marks);
-        if (const auto bits = __builtin_bit_cast(std::uint16_t, marks); bits != 0) return at + std::countr_zero(bits);
-    }
-    while (at != end && static_cast<signed char>(*at) >= ' ' && *at != '"' && *at != '\\') ++at;
-    return at;
-}
 
 // May reorder the numbers.
 bool has_equal_numbers(std::span<std::uint32_t> numbers) {
@@ -100,112 +76,6 @@ bool LineScanner::take_event(std::string_view name) {
     return true;
 }
 
-[[gnu::always_inline]] inline bool LineScanner::take_string(std::string_view& text, std::string& unescaped) {
-    if (!take_after_blanks('"')) return false;
-    const char* const begin = at_;
-    at_ = behind_plain_ascii(begin, end_);
-    text = {begin, at_};
-    return take('"') || take_rest_of_string(text, unescaped);
-}
-
-bool LineScanner::take_rest_of_string(std::string_view& text, std::string& unescaped) {
-    skip_plain_text();
-    text = {text.data(), at_};
-    if (take('"')) return true;
-    unescaped = text;
-    do {
-        if (!take('\\') || !take_escape(unescaped)) return false;
-        const char* const run = at_;
-        skip_plain_text();
-        unescaped += std::string_view{run, at_};
-    } while (!take('"'));
-    text = unescaped;
-    return true;
-}
-
-bool LineScanner::take_escape(std::string& unescaped) {
-    constexpr std::string_view kLetters = "\"\\/bfnrt";
-    constexpr std::string_view kMeanings = "\"\\/\b\f\n\r\t";
-    for (std::size_t i = 0; i < kLetters.size(); ++i) {
-        if (!take(kLetters[i])) continue;
-        unescaped += kMeanings[i];
-        return true;
-    }
-    char32_t point = 0;
-    if (!take_code_unit(point)) return false;
-    if (point >= 0xD800 && point < 0xE000) {
-        char32_t low = 0;
-        if (point >= 0xDC00 || !take('\\') || !take_code_unit(low) || low < 0xDC00 || low >= 0xE000) return false;
-        point = 0x10000 + ((point - 0xD800) << 10) + (low - 0xDC00);
-    }
-    append_code_point(unescaped, point);
-    return true;
-}
-
-bool LineScanner::take_code_unit(char32_t& unit) {
-    if (!take('u') || end_ - at_ < 4) return false;
-    for (int i = 0; i < 4; ++i) {
-        const int digit = hex_value(*at_++);
-        if (digit < 0) return false;
-        unit = unit << 4 | static_cast<char32_t>(digit);
-    }
-    return true;
-}
-
-bool LineScanner::take_number() {
-    const char* const begin = at_;
-    const bool is_negative = take('-');
-    const bool is_zero = take('0');
-    if (!is_zero && !take_digits()) return false;
-    if (take('.') && !take_digits()) return false;
-    if (take('e') || take('E')) {
-        if (!take('+')) take('-');
-        const char* const exponent = at_;
-        if (!take_digits() || at_ - exponent > 2) return false;
-    }
-    // The general parser turns -0 into 0.
-    return at_ - begin <= kScannedNumberBytesMax && !(is_negative && is_zero && at_ - begin == 2);
-}
-
-bool LineScanner::take_digits() {
-    const char* const begin = at_;
-    while (at_ != end_ && *at_ >= '0' && *at_ <= '9') ++at_;
-    return at_ != begin;
-}
-
-[[gnu::always_inline]] inline bool LineScanner::take_word(std::string_view word) {
-    if (!std::string_view{at_, end_}.starts_with(word)) return false;
-    at_ += word.size();
-    return true;
-}
-
-[[gnu::always_inline]] inline bool LineScanner::take(char sign) {
-    if (at_ == end_ || *at_ != sign) return false;
-    ++at_;
-    return true;
-}
-
-[[gnu::always_inline]] inline bool LineScanner::take_after_blanks(char sign) {
-    skip_blanks();
-    return take(sign);
-}
-
-[[gnu::always_inline]] inline void LineScanner::skip_blanks() {
-    while (at_ != end_ && *at_ <= ' ' && (*at_ == ' ' || *at_ == '\t' || *at_ == '\r')) ++at_;
-}
-
-// Stops at a quote, a backslash, a control character or invalid UTF-8.
-void LineScanner::skip_plain_text() {
-    const char* at = behind_plain_ascii(at_, end_);
-    while (at != end_ && (*at & 0x80) != 0) {
-        const std::size_t length = code_point_at({at, end_}, 0).bytes;
-        if (length == 1) break;
-        at += length;
-        if (at != end_ && (*at & 0x80) == 0) at = behind_plain_ascii(at, end_);
-    }
-    at_ = at;
-}
-
 bool LineScanner::copy_value(std::size_t depth) {
     skip_blanks();
     if (at_ == end_ || depth > kScannedLevelsMax || ++values_ > kScannedValuesMax) return false;
@@ -213,7 +83,10 @@ bool LineScanner::copy_value(std::size_t depth) {
     if (copy_sign('{')) return copy_object(depth + 1);
     if (copy_sign('[')) return copy_array(depth + 1);
     const char* const begin = at_;
-    if (!(*at_ >= 'a' ? take_word("true") || take_word("false") || take_word("null") : take_number())) return false;
+    bool is_plain = false;
+    if (!(*at_ >= 'a' ? take_word("true") || take_word("false") || take_word("null")
+                      : take_number(is_plain) && is_plain))
+        return false;
     to_ = std::copy(begin, at_, to_);
     return true;
 }

@@ -12,9 +12,11 @@
 #include <string_view>
 #include <vector>
 
+#include "common/schema/json_lexer.h"
+
 namespace millrace::server::events {
 
-class LineScanner {
+class LineScanner : schema::JsonLexer {
 public:
     // Returns false to decline the line. Otherwise key() and event() have the bytes that the general parser would give.
     bool scan(std::string_view line);
@@ -27,18 +29,6 @@ private:
     // These functions move at_ behind their part of the line, or return false to decline the line.
     bool take_member();
     bool take_event(std::string_view name);
-    // `text` points into the line, or into `unescaped` if the string has escapes.
-    bool take_string(std::string_view& text, std::string& unescaped);
-    bool take_rest_of_string(std::string_view& text, std::string& unescaped);
-    bool take_escape(std::string& unescaped);
-    bool take_code_unit(char32_t& unit);
-    bool take_number();
-    bool take_digits();
-    bool take_word(std::string_view word);
-    bool take(char sign);
-    bool take_after_blanks(char sign);
-    void skip_blanks();
-    void skip_plain_text();
 
     // These functions also write their part to to_, as schema::Json::dump() does.
     bool copy_value(std::size_t depth);
@@ -47,8 +37,6 @@ private:
     bool copy_string();
     bool copy_sign(char sign);
 
-    const char* at_ = nullptr;
-    const char* end_ = nullptr;
     char* to_ = nullptr;  // into event_bytes_, which has room for the whole line
     std::size_t values_ = 0;
     bool has_key_member_ = false;

@@ -18,7 +18,8 @@ target_compile_definitions(millrace_topic_fuzz_test PRIVATE MR_FUZZ_CORPUS="${CM
 # Each entry speaks the language of its own room.
 set_target_properties(millrace_seeds millrace_disk_fuzz_test PROPERTIES UNITY_BUILD OFF)
 millrace_test(auth_fuzz SOURCES auth_corpus_test.cc auth_entries.cc limits_entries.cc USES limits auth telemetry wire_testing LABELS unit second)
-millrace_test(schema_fuzz SOURCES schema_corpus_test.cc schema_entries.cc USES schema wire_testing)
+millrace_test(schema_fuzz SOURCES schema_corpus_test.cc schema_entries.cc USES schema wire_testing
+  LIBRARIES nlohmann_json::nlohmann_json)
 millrace_test(kafka_fuzz SOURCES allocation_bound.cc group_entries.cc kafka_corpus_test.cc kafka_entries.cc
   USES kafka kafka_groups wire LABELS unit second)
 foreach(test auth_fuzz kafka_fuzz schema_fuzz wire_fuzz disk_fuzz)

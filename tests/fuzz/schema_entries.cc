@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Fuzzes the parsers, comparisons, encoders and decoders of schemas. '~' separates the parts of an input.
+#include <nlohmann/json.hpp>
+
 #include "common/base/text.h"
 #include "common/schema/schema.h"
 #include "tests/fuzz/entries.h"
@@ -33,6 +35,17 @@ void check_copy(const schema::Schema& avro, std::string_view body, schema::Diale
     if (json && avro.encode(*json, "", copy, dialect) && (*decoder)(copy, again)) MR_CHECK(again == text);
 }
 
+// Another parser must take the same texts, and find the same values.
+void check_json(std::string_view text) {
+    const ByteBuffer own = own_buffer(as_bytes(text));
+    const auto ours = schema::ShortLivedJson::parse(as_text(own.view()), schema::Json::Syntax::kLastKeyWins);
+    // The other one has no limits, and takes a zero byte for the end.
+    if (text.find('\0') != text.npos || (!ours && !ours.error().detail().starts_with("not JSON"))) return;
+    const nlohmann::json theirs = nlohmann::json::parse(text, nullptr, false);
+    MR_CHECK(ours.ok() != theirs.is_discarded());
+    if (ours) MR_CHECK(nlohmann::json::parse(ours->dump()) == theirs);
+}
+
 bool may_conflict(const schema::Schema& reader, const schema::Schema& writer) {
     schema::Walk walk{schema::kSchemaStepsMax};
     const auto conflicts = reader.conflicts_with(writer, walk);
@@ -43,6 +56,7 @@ bool may_conflict(const schema::Schema& reader, const schema::Schema& writer) {
 
 void schemas(ByteView input) {
     std::string_view rest = as_text(input);
+    for (const std::string_view part : split(rest, "~")) check_json(part);
     const schema::Format format = schema::parse_format(take_until(rest, '~')).value_or(schema::Format::kAvro);
     const auto writer = schema::Schema::parse({format, std::string{take_until(rest, '~')}});
     const auto reader = schema::Schema::parse({format, std::string{take_until(rest, '~')}});
