@@ -102,7 +102,13 @@ std::optional<std::string_view> StoredKey::find(std::string_view json, std::stri
 
 Result<std::string> StoredKey::of(std::string_view event, const schema::Json& input) {
     stored_.clear();
-    MR_TRY_VOID(decoder_(event.substr(schema::kSchemaHeaderBytes), stored_));
+    const std::string_view body = event.substr(schema::kSchemaHeaderBytes);
+    // The encoder of JSON Schema has stored just what its decoder would print.
+    if (format_ == schema::Format::kJson) {
+        stored_ = body;
+    } else {
+        MR_TRY_VOID(decoder_(body, stored_));
+    }
     if (!stored_.starts_with('{')) stored_.insert(0, "{\"value\":") += '}';
     std::optional<std::string_view> found = find(stored_, field_);
     if (found) return key_in_json(*found);

@@ -145,13 +145,16 @@ private:
     }
 
     bool write_record(const Type& type, const Json& value) {
+        // Most programs write the members in the schema's order, which spares all lookups.
+        const bool is_in_order = std::ranges::equal(value.items, type.fields, {}, &Json::key, &Field::name);
         for (const Json& member : value.items) {
             if (!walk_.spend(1)) return false;
-            if (notation_ == Notation::kDefault || type.index.contains(member.key)) continue;
+            if (is_in_order || notation_ == Notation::kDefault || type.index.contains(member.key)) continue;
             return walk_.fail(type.name + " has no such field") || walk_.in_field(member.key);
         }
-        for (const Field& field : type.fields) {
-            const Json* const member = value.find(field.name);
+        for (std::size_t i = 0; i < type.fields.size(); ++i) {
+            const Field& field = type.fields[i];
+            const Json* const member = is_in_order ? &value.items[i] : value.find(field.name);
             if (!(member != nullptr ? write(*field.type, *member) : write_absent(field))) {
                 return walk_.in_field(field.name);
             }

@@ -55,6 +55,8 @@ private:
         if ((allowed & type_of(value)) == 0) {
             return walk_.fail("expected " + type_names(allowed) + ", found " + value.described());
         }
+        // Most schemas of a field name only its type.
+        if (schema.by_key.size() == 1 && schema.items.front().key == "type" && value.items.empty()) return true;
         if (value.is(Json::Kind::kNumber) && !check_number(schema, value)) return false;
         if (value.is(Json::Kind::kString) && !check_string(schema, value)) return false;
         if (value.is(Json::Kind::kArray) && !check_array(schema, value, marks)) return false;
@@ -120,9 +122,10 @@ private:
         return unit == nullptr || is_multiple(value, *unit) || breaks(value, *unit);
     }
 
-    bool check_count(const Json& schema, const std::string& what, std::size_t count, const Json& value) {
-        const Json* const least = schema.find("min" + what);
-        const Json* const most = schema.find("max" + what);
+    bool check_count(const Json& schema, std::string_view min, std::string_view max, std::size_t count,
+                     const Json& value) {
+        const Json* const least = schema.find(min);
+        const Json* const most = schema.find(max);
         const auto number = static_cast<long double>(count);
         if (least != nullptr && number < number_of(*least)) return breaks(value, *least);
         return most == nullptr || number <= number_of(*most) || breaks(value, *most);
@@ -135,13 +138,14 @@ private:
     }
 
     bool check_string(const Json& schema, const Json& value) {
-        if (!check_count(schema, "Length", count_code_points(value.text), value)) return false;
+        if (!check_count(schema, "minLength", "maxLength", count_code_points(value.text), value)) return false;
         const Json* const pattern = schema.find("pattern");
         return pattern == nullptr || matches(pattern->text, value.text) || breaks(value, *pattern);
     }
 
     bool check_array(const Json& schema, const Json& value, Marks& marks) {
-        if (!walk_.spend(value.items.size()) || !check_count(schema, "Items", value.items.size(), value)) return false;
+        if (!walk_.spend(value.items.size()) || !check_count(schema, "minItems", "maxItems", value.items.size(), value))
+            return false;
         const Json* const leading = leading_items(schema);
         const Json* const others = other_items(schema);
         for (std::size_t i = 0; i < value.items.size(); ++i) {
@@ -164,7 +168,7 @@ private:
             count += fits;
         }
         if (count == 0 && schema.find("minContains") == nullptr) return breaks(value, *wanted);
-        return check_count(schema, "Contains", count, value);
+        return check_count(schema, "minContains", "maxContains", count, value);
     }
 
     bool check_required(const Json& names, const Json& value) {
@@ -195,7 +199,7 @@ private:
     }
 
     bool check_object(const Json& schema, const Json& value, Marks& marks) {
-        if (!check_count(schema, "Properties", value.items.size(), value)) return false;
+        if (!check_count(schema, "minProperties", "maxProperties", value.items.size(), value)) return false;
         if (const Json* const names = schema.find("required"); names && !check_required(*names, value)) return false;
         for (std::size_t i = 0; i < value.items.size(); ++i) {
             bool is_described = false;
