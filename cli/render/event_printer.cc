@@ -5,11 +5,8 @@
 #include <string_view>
 #include <utility>
 
-#include <nlohmann/json.hpp>
-
 #include "cli/input/length_reader.h"
 #include "cli/render/decoded_events.h"
-#include "common/base/base64.h"
 #include "common/wire/event.h"
 #include "server/events/record_json.h"
 #include "server/os/clocks.h"
@@ -20,18 +17,13 @@ namespace {
 constexpr std::int64_t kSaveEveryNs = 1'000'000'000;
 constexpr std::size_t kOutputBytes = 1024 * 1024;
 
-std::string event_json(const Event& event, const StreamName* stream) {
-    nlohmann::ordered_json json{{"segment", event.segment.value}, {"offset", event.offset}};
-    if (stream != nullptr) json["stream"] = stream->to_string();
-    const std::string payload{as_text(event.payload)};
-    json["payload"] = payload;
-    try {
-        return json.dump();
-    } catch (const nlohmann::json::type_error&) {  // not UTF-8
-        json.erase("payload");
-        json["payload_base64"] = to_base64(payload);
-        return json.dump();
-    }
+void append_event_json(std::string& text, const Event& event, const StreamName* stream) {
+    schema::append_integer(text += "{\"segment\":", event.segment.value);
+    schema::append_integer(text += ",\"offset\":", event.offset);
+    if (stream != nullptr) schema::append_string(text += ",\"stream\":", stream->to_string());
+    server::events::append_bytes_member(text += ',', "payload", as_text(event.payload));
+    server::events::append_record_fields(text, event);
+    text += '}';
 }
 
 }  // namespace
@@ -44,10 +36,7 @@ void append_event(std::string& text, EventFormat format, const Event& event, con
         text.append(prefix.data(), prefix.size());
     }
     if (format == EventFormat::kJson) {
-        text += event_json(event, stream);
-        text.pop_back();
-        server::events::append_record_fields(text, event);
-        text += '}';
+        append_event_json(text, event, stream);
     } else {
         text += as_text(event.payload);
     }

@@ -19,13 +19,6 @@ constexpr std::string_view kIgnoredMembers[] = {"segment", "offset",    "size", 
 
 Error bad_field(std::string why) { return {ErrorCode::kInvalidArgument, std::move(why)}; }
 
-void append_bytes_member(std::string& out, std::string_view name, std::string_view bytes) {
-    const std::size_t name_end = out.append("\"").append(name).size();
-    if (schema::append_string(out.append("\":"), bytes)) return;
-    out.resize(name_end);
-    schema::append_base64(out.append(kBase64Suffix).append("\":"), bytes);
-}
-
 // Takes the member if it is `name`, as text or in Base64.
 Result<bool> take_bytes_member(const schema::Json& member, std::string_view name, std::optional<std::string>& into) {
     std::string_view rest = member.key;
@@ -57,6 +50,13 @@ bool names_bytes(std::string_view name) {
 }
 
 }  // namespace
+
+void append_bytes_member(std::string& out, std::string_view name, std::string_view bytes) {
+    const std::size_t name_end = out.append("\"").append(name).size();
+    if (schema::append_string(out.append("\":"), bytes)) return;
+    out.resize(name_end);
+    schema::append_base64(out.append(kBase64Suffix).append("\":"), bytes);
+}
 
 void append_record_fields(std::string& out, const Event& event, std::size_t bytes_max) {
     if (!event.timestamp_ms) return;

@@ -14,6 +14,8 @@
 
 namespace millrace::server::events {
 
+// Appends the member `name` if the bytes are UTF-8, and else `name`_base64.
+void append_bytes_member(std::string& out, std::string_view name, std::string_view bytes);
 // Appends the members that the event has, each after a comma. If key and headers exceed `bytes_max`, it cuts the key,
 // leaves out the last headers, and adds the member fields_cut.
 void append_record_fields(std::string& out, const Event& event, std::size_t bytes_max = SIZE_MAX);
