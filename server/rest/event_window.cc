@@ -7,7 +7,7 @@
 #include "common/base/base64.h"
 #include "common/base/binary.h"
 #include "server/events/event_json.h"
-#include "server/rest/registry_routes.h"
+#include "server/rest/decoded_events.h"
 
 namespace millrace::server::rest {
 namespace {

@@ -14,6 +14,7 @@
 #include "common/runtime/at_once.h"
 #include "common/wire/event.h"
 #include "server/events/cursor.h"
+#include "server/rest/decoded_events.h"
 #include "server/rest/event_boundaries.h"
 #include "server/rest/event_window.h"
 #include "server/rest/registry_routes.h"
@@ -217,7 +218,7 @@ private:
         for (;;) {
             WindowEvents found = co_await search_once(window);
             if (found.undecoded.empty() || found.begin < window.begin + std::ssize(window.bytes)) co_return found;
-            MR_CO_TRY_VOID(co_await decode_event(call_, filter_->decoder, found.undecoded));
+            MR_CO_TRY_VOID(co_await load_schema(call_, filter_->decoder, found.undecoded));
         }
     }
 

@@ -10,6 +10,7 @@
 #include "common/wire/records.h"
 #include "proto/controller/queue_calls.h"
 #include "server/frontend/kafka_groups.h"
+#include "server/rest/decoded_events.h"
 #include "server/rest/routes.h"
 #include "server/rest/transfer.h"
 
@@ -55,8 +56,9 @@ std::vector<events::StoredEvent> events_of(records::QueueReply& reply) {
 Task<Result<std::string>> text_of_take(Call& call, const events::EventView& view, const records::QueueReply& reply,
                                        std::vector<events::StoredEvent> stored) {
     std::string body = "{\"records\":[";
+    ShownEvents shown{call, view, stored};
     for (auto event = stored.begin(); const records::QueueReply::Record& one : reply.records()) {
-        MR_CO_TRY(const std::string line, co_await shown(call, view, *event));
+        MR_CO_TRY(const std::string line, co_await shown.line_of(*event));
         // The body takes the event's place in memory.
         *event++ = {};
         const Json own{{"receipt", one.receipt()},

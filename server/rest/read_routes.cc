@@ -5,7 +5,7 @@
 #include "common/model/topic.h"
 #include "server/events/cursor.h"
 #include "server/os/wall_time.h"
-#include "server/rest/registry_routes.h"
+#include "server/rest/decoded_events.h"
 #include "server/rest/routes.h"
 #include "server/rest/transfer.h"
 
@@ -19,7 +19,6 @@ using events::StoredEvent;
 constexpr std::size_t kPageRoundBytes = 256 * 1024;
 constexpr std::size_t kPageRoundBytesMin = 4 * 1024;
 constexpr std::size_t kRoundEventsMax = 2048;
-constexpr std::size_t kShownInlineBytes = 64 * 1024;
 // A page ends early at any of these.
 constexpr std::size_t kPageBytes = 4 * 1024 * 1024;
 constexpr std::size_t kScannedBytes = 16 * 1024 * 1024;
@@ -165,18 +164,19 @@ private:
         MR_CO_TRY(std::vector<StoredEvent> round, co_await cursor_.peek(kFollowRoundEvents, kFollowRoundBytes));
         MR_CO_TRY_VOID(weigh());
         MR_CO_TRY_VOID(add_truncation());
+        ShownEvents shown{call_, view_, round, kFollowRoundBytes};
         for (StoredEvent& event : round) {
             if (const std::size_t needed = view_.bytes_needed(event); event.lacks(needed)) {
                 MR_CO_TRY_VOID(co_await reserve(kReservedPerByte * (event.head_size + needed)));
                 MR_CO_TRY(const bool is_there, co_await cursor_.fill(event, needed));
                 if (!is_there) break;
             }
-            MR_CO_TRY(std::string line, co_await shown(call_, view_, event));
+            MR_CO_TRY(std::string line, co_await shown.line_of(event));
             if (const std::size_t size = line.size(); size > kUnreservedBytes && !place_.has_reserved()) {
                 // Decoding can turn a few bytes into many. A follower must not hold them while it waits.
                 std::string{}.swap(line);
                 MR_CO_TRY_VOID(co_await reserve(2 * size));
-                MR_CO_TRY(line, co_await shown(call_, view_, event));
+                MR_CO_TRY(line, co_await shown.line_of(event));
             }
             cursor_.take(event);
             event.head = event.data = {};
@@ -288,6 +288,7 @@ private:
     }
 
     Task<Result<void>> add_round(std::vector<StoredEvent>& round) {
+        ShownEvents shown{call_, view_, round};
         for (StoredEvent& event : round) {
             const std::size_t needed = view_.bytes_needed(event);
             // Most events need no reservation, and no further call.
@@ -295,7 +296,7 @@ private:
                 MR_CO_TRY(const bool is_there, co_await load(event, needed));
                 if (!is_there) break;
             }
-            MR_CO_TRY(std::string line, co_await shown(call_, view_, event));
+            MR_CO_TRY(std::string line, co_await shown.line_of(event));
             cursor_.take(event);
             ++scanned_;
             scanned_bytes_ += std::exchange(event.head, {}).size() + std::exchange(event.data, {}).size();
@@ -410,24 +411,6 @@ std::size_t bytes_to_show(const StoredEvent& event) {
         escapes += is_short ? 1 : static_cast<unsigned char>(byte) < 0x20 ? 5 : 0;
     }
     return for_head + 2 * event.data.size() + std::max(escapes, event.data.size() / 3);
-}
-
-Task<Result<std::string>> shown(Call& call, const EventView& view, const StoredEvent& event) {
-    DecodedEvent decoded;
-    if (view.decodes_this(event) && event.data.size() < event.size) {
-        decoded.fault = "it is too large; use millrace read --decode";
-    } else if (view.decodes_this(event)) {
-        events::Session& session = call.transfer->lease.session;
-        const Permits::Permit turn = co_await session.decoding.take();
-        std::shared_ptr<schema::EventDecoder> decoder = session.decoders[view.decoding];
-        if (!decoder)
-            session.decoders[view.decoding] = decoder = std::make_shared<schema::EventDecoder>(nullptr, view.decoding);
-        MR_CO_TRY(decoded, co_await decode_event(call, *decoder, as_text(event.data)));
-    }
-    const auto show = [&] { return view.show(event, decoded.json, decoded.fault); };
-    if (event.head_size + event.data.size() + decoded.json.size() <= kShownInlineBytes) co_return show();
-    const Permits::Permit permit = co_await call.schema_work.take();
-    co_return co_await run_blocking(call.client.runtime.blocking, show);
 }
 
 Answer read_page(Call& call) {

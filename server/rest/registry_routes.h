@@ -26,15 +26,6 @@ Task<Result<records::SchemaReply>> ask_registry(Call& call, records::SchemaReque
 Task<Result<records::SchemaReply>> ask_registry(client::ClientCore& client, std::string scope,
                                                 records::SchemaRequest request);
 
-// Exactly one of the two is empty.
-struct DecodedEvent {
-    std::string json;
-    std::string fault;
-};
-// Gets the event's schema from the registry of the call's scope if the decoder lacks it. Fails only if the registry
-// does.
-Task<Result<DecodedEvent>> decode_event(Call& call, schema::EventDecoder& decoder, std::string_view event);
-
 Answer get_registry(Call& call);
 Answer get_registry_id(Call& call);
 Answer get_registry_version(Call& call);

@@ -51,10 +51,9 @@ Result<schema::Dialect> dialect_in(const Call& call, bool applies, const std::st
 Result<bool> strips_length_in(const Call& call, bool decodes);
 // How long a take may wait for records.
 Result<std::chrono::nanoseconds> wait_in(const std::map<std::string, std::string>& query);
-// The form in which the request wants its events, and an event's JSON in that form.
+// The form in which the request wants its events.
 Result<events::EventView> view_of(const Call& call);
-Task<Result<std::string>> shown(Call& call, const events::EventView& view, const events::StoredEvent& event);
-// The memory for an event and that JSON.
+// The memory for an event and its JSON.
 std::size_t bytes_to_show(const events::StoredEvent& event);
 
 // An EventSource gives up for good at any status but 200. So this turns a refusal that will pass into a short stream.

@@ -6,6 +6,7 @@
 #include "common/base/text.h"
 #include "server/events/cursor.h"
 #include "server/events/event_json.h"
+#include "server/rest/decoded_events.h"
 #include "server/rest/event_window.h"
 #include "server/rest/registry_routes.h"
 #include "server/rest/routes.h"

@@ -19,6 +19,7 @@ from lib.nodes import ClusterCase, needs_zookeeper
 from lib.pages import commands_of, run_commands
 from lib.raw_frames import NONE, Connection
 from lib.rest_client import Rest
+from lib.sample_events import avro_value
 from lib.schemas import body_of, record
 from lib.secure import SecureTest, owner_of
 
@@ -139,6 +140,26 @@ class AppendTest(EventsCase):
         self.assertEqual(base64.b64decode(found["data"]), struct.pack(">BI", 0, schema["id"]))
         self.assertEqual(found["decoded"], '{"cents":9007199254740993}')
         self.assertEqual(self.follow(stream, format="json", decode="true", **{"from": "head"}).event(), good)
+
+    def test_a_page_and_a_follower_decode_each_event_of_a_mixed_run(self):
+        stream, expected = self.start(), []
+        ids = [
+            self.rest("registerSchema", body_of(record(("n", kind))), scope="shop", subject=kind)["id"]
+            for kind in ("long", "string")
+        ]
+        lines = []
+        for n in range(1500):
+            text = "x" * (300_000 if n == 700 else n % 200)
+            plain, faulty, other = n % 7 == 3, n % 400 == 399, n >= 600 and n % 2 == 0
+            event = struct.pack(">BI", 0, ids[other]) + avro_value(text if other else n)
+            lines.append(json.dumps({"data": base64.b64encode(b"plain" if plain else event + b"?" * faulty).decode()}))
+            expected.append(None if plain or faulty else {"n": text if other else n})
+        stream.append("\n".join(lines).encode(), **KEYED)
+        query = {"format": "json", "decode": "true"}
+        events = stream.events(limit=1000, **query)
+        self.assertTrue([event.get("decoded") for event in events] == expected)
+        follower = self.follow(stream, **query, **{"from": "head"})
+        self.assertTrue([follower.event() for _ in events] == events)
 
     def test_many_kept_connections_append_at_once(self):
         stream = self.start("--http-connections-max", "4")
