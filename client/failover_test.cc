@@ -411,7 +411,7 @@ TEST(StoreFailover, AWriterSetsUpAgainWhenAnotherHasLearnedOfAMove) {
     for (ByteSegment* const one : {&writing, &reading}) EXPECT_TRUE(w.world.run([&] { return one->open(); }).ok());
     EXPECT_TRUE(w.world.run([&] { return writing.append(0, Bytes::copy_of("x")); }).ok());
     w.cluster.owners[writing.id()] = 1;
-    EXPECT_TRUE(w.world.run([&] { return reading.read(0); }).ok());
+    EXPECT_TRUE(w.world.run([&] { return reading.read(0, 1024); }).ok());
     // The store throws on an append without a set-up.
     EXPECT_TRUE(w.world.run([&] { return writing.append(1, Bytes::copy_of("y")); }).ok());
     for (ByteSegment* const one : {&writing, &reading}) w.world.run([&] { return one->close(); });

@@ -179,7 +179,7 @@ TEST(Tokens, AByteWriterSetsUpAgainForEachNewToken) {
         EXPECT_TRUE(append().ok());
         w.world.run_for(i % 10 == 0 ? 10s : 300ms);
     }
-    EXPECT_EQ(w.world.run([&] { return bytes.read(0); }).value().size(), 50u);
+    EXPECT_EQ(w.world.run([&] { return bytes.read(0, 1024); }).value().size(), 50u);
     EXPECT_EQ(w.cluster.token_refusals, 0u);
 
     w.cluster.granted = Permission::kRead;

@@ -12,6 +12,10 @@
 namespace millrace::client {
 namespace {
 
+// A caller often wants only a few bytes at an offset, so the pieces begin small and double while it reads on.
+constexpr std::size_t kFirstPieceBytes = 16 * 1024;
+constexpr std::size_t kPieceBytesMax = 1024 * 1024;
+
 // Executor-confined.
 class BytePrefetcher {
 public:
@@ -19,7 +23,8 @@ public:
 
     ByteSegment& segment() { return segment_; }
 
-    Task<Result<ByteReader::Next>> take(std::int64_t offset, MonotonicTime until) {
+    Task<Result<ByteReader::Next>> take(std::int64_t offset, std::size_t at_most, MonotonicTime until) {
+        piece_bytes_ = std::clamp(at_most, offset == wanted_ ? piece_bytes_ : kFirstPieceBytes, kPieceBytesMax);
         want(offset);
         while (!ready_) {
             if (!co_await arrived_.wait_until(runtime_.clock, until)) co_return ByteReader::Next{};
@@ -31,6 +36,7 @@ public:
             ready_ = piece;
             co_return ByteReader::Next{ByteReader::Outcome::kEndOfStream};
         }
+        piece_bytes_ = std::min(2 * piece_bytes_, kPieceBytesMax);
         want(offset + static_cast<std::int64_t>(piece->size()));
         co_return ByteReader::Next{ByteReader::Outcome::kBytes, std::move(*piece)};
     }
@@ -45,7 +51,7 @@ private:
         if (std::exchange(wanted_, offset) != offset) ready_.reset();
         if (ready_ || !in_flight_.insert(offset).second) return;
         gate_.spawn(runtime_.executor, [this, offset]() -> Task<void> {
-            auto piece = co_await segment_.read(offset);
+            auto piece = co_await segment_.read(offset, piece_bytes_);
             in_flight_.erase(offset);
             if (offset == wanted_) ready_ = std::move(piece);
             arrived_.notify_all();
@@ -55,6 +61,7 @@ private:
     const Runtime runtime_;
     ByteSegment segment_;
     std::int64_t wanted_ = 0;
+    std::size_t piece_bytes_ = kFirstPieceBytes;
     std::optional<Result<Bytes>> ready_;  // the piece at offset wanted_
     // The protocol cannot cancel a read, so a reader that seeks back to the tail reuses the read that is already
     // waiting there.
@@ -82,7 +89,7 @@ public:
             return Error{ErrorCode::kInvalidArgument, "ByteReader::read() needs room for at least 1 byte"};
         if (piece_.empty()) {
             const MonotonicTime until = end_of_timeout(client_.runtime.clock, timeout);
-            MR_TRY(Next next, block_on<Next>(client_.home, [&] { return prefetcher_->take(offset_, until); }));
+            MR_TRY(Next next, block_on<Next>(client_.home, [&] { return prefetcher_->take(offset_, at_most, until); }));
             if (next.outcome != Outcome::kBytes) return next;
             piece_ = std::move(next.bytes);
         }

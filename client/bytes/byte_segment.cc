@@ -69,13 +69,12 @@ Task<Result<wire::Message>> ByteSegment::exchange(std::function<wire::Message(wi
     }
 }
 
-Task<Result<Bytes>> ByteSegment::read(std::int64_t offset) {
-    constexpr std::int32_t kReadBytes = 1024 * 1024;
+Task<Result<Bytes>> ByteSegment::read(std::int64_t offset, std::size_t at_most) {
     // A store that was restored from a backup may end before the offset, and would later return unrelated bytes.
     const auto make = [&](wire::RequestId id) -> wire::Message {
         if (std::exchange(checked_at_, disruptions()) != disruptions())
             return wire::GetStreamSegmentInfo{id, name_, ""};
-        return wire::ReadSegment{name_, offset, kReadBytes, "", id};
+        return wire::ReadSegment{name_, offset, static_cast<std::int32_t>(at_most), "", id};
     };
     Retry retry = client_.segment_retry(true);
     while (true) {

@@ -22,7 +22,7 @@ public:
     Task<Result<wire::StreamSegmentInfo>> open();
     Task<Result<wire::StreamSegmentInfo>> info();
     // Waits for at least one byte. Returns none at the end of a sealed segment.
-    Task<Result<Bytes>> read(std::int64_t offset);
+    Task<Result<Bytes>> read(std::int64_t offset, std::size_t at_most);
     // One call at a time. kVersionMismatch: the segment does not end at `offset`.
     Task<Result<void>> append(std::int64_t offset, Bytes data);
 
