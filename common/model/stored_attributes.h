@@ -4,8 +4,11 @@
 // (docs/protocol/wire.md). Pure; any thread.
 #pragma once
 
+#include <algorithm>
+#include <array>
 #include <cstdint>
 #include <optional>
+#include <string_view>
 
 #include "common/model/store_attributes.h"
 
@@ -34,18 +37,24 @@ inline std::optional<StoredFigure> figure_of_attribute(const AttributeId& id) {
     return static_cast<StoredFigure>(number);
 }
 
-// Asks a topic's segment for the offset of the record at the position `number`, or else for a position that precedes
-// all its records from the offset `number` on. A negative answer means that there is none.
+// A question that the store answers by reading the segment. A negative answer means that there is none.
 struct RecordLookup {
-    bool finds_offset = true;
+    enum Kind : std::uint8_t {
+        kOffset,    // of a topic's record at the position `number`
+        kPosition,  // that precedes all of a topic's records from the offset `number` on
+        kBorder,    // the start of an event, at or shortly before the position `number`, in any stream
+    };
+    static constexpr std::array<std::string_view, 3> kTags{"mr-offs@", "mr-posn@", "mr-bord@"};
+
+    Kind kind = kOffset;
     std::int64_t number = 0;
 
-    AttributeId attribute() const { return tagged_attribute(finds_offset ? "mr-offs@" : "mr-posn@", number); }
+    AttributeId attribute() const { return tagged_attribute(kTags[kind], number); }
     static std::optional<RecordLookup> of(const AttributeId& id) {
         BigEndianReader in{id.bytes};
-        const std::string_view tag = as_text(in.bytes(8));
-        if (tag != "mr-offs@" && tag != "mr-posn@") return std::nullopt;
-        return RecordLookup{tag == "mr-offs@", in.i64()};
+        const auto tag = std::ranges::find(kTags, as_text(in.bytes(8)));
+        if (tag == kTags.end()) return std::nullopt;
+        return RecordLookup{static_cast<Kind>(tag - kTags.begin()), in.i64()};
     }
 };
 

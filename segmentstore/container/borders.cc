@@ -29,6 +29,8 @@ Task<Result<TieredExtent>> Borders::extent_at(std::int64_t position) {
 
 Task<Result<Bytes>> Borders::read(std::int64_t position, bool trusts_damage) {
     constexpr std::size_t kBytesAtOnce = 256 * 1024;
+    // A read from the cache never waits, so a long walk would hold the event loop.
+    co_await yield();
     MR_CO_TRY(const Gate::Pass pass, container_.enter());
     ReadCursor cursor = Reader::at(std::const_pointer_cast<Segment>(segment_), position);
     const ReadOutcome outcome = co_await container_.read_back(cursor, kBytesAtOnce);
@@ -116,13 +118,14 @@ Task<Result<std::vector<std::int64_t>>> Borders::guesses(std::int64_t from, std:
     co_return found;
 }
 
-Task<Result<std::vector<std::int64_t>>> Borders::marked() {
+Task<Result<std::vector<std::int64_t>>> Borders::marked(bool with_past) {
     MR_CO_TRY(const Gate::Pass pass, container_.enter());
     std::vector<std::int64_t> ends;
     const auto add = [&ends](const TimeIndex& times) {
         for (const TimeIndex::Mark mark : marks_of(times)) ends.push_back(mark.end);
     };
     add(segment_->times);
+    if (!with_past) co_return ends;
     for (const std::vector<PastRun> past = segment_->past; const PastRun& run : past) {
         if (run.times_bytes == 0) continue;
         tiering::PastReader reader{container_.storage(), container_.id(), run};
@@ -131,6 +134,23 @@ Task<Result<std::vector<std::int64_t>>> Borders::marked() {
         if (times) add(*times);
     }
     co_return ends;
+}
+
+Task<Result<std::int64_t>> Borders::before(std::int64_t goal) {
+    // A segment stores less in a second, which is the distance of recent marks.
+    constexpr std::int64_t kWalkBytesMax = 512 * 1024 * 1024;
+    std::int64_t from = segment_->committed.start_offset;
+    if (goal < from || goal >= segment_->committed.length) co_return -1;
+    MR_CO_TRY(std::vector<std::int64_t> marks, co_await marked(false));
+    if (marks.empty() || marks.front() > goal) {
+        MR_CO_TRY(marks, co_await marked());
+    }
+    for (const std::int64_t mark : marks) {
+        if (mark <= goal) from = std::max(from, mark);
+    }
+    if (goal - from > kWalkBytesMax) co_return from;
+    MR_CO_TRY(const Crossing crossing, co_await cross(from, goal, false));
+    co_return crossing.is_malformed ? -1 : crossing.before;
 }
 
 Task<Result<Loss>> Borders::loss_around(std::int64_t begin, std::int64_t end, const Losses& others) {

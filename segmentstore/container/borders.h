@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Finds the borders of events near damaged bytes (docs/internals/decisions/damage.md#where-events-go-on). It reads only
-// types and lengths, so it serves the frames of a topic too. All numbers are stored positions.
-// Thread rule: the container's executor. Lifetime: the container outlives the object.
+// Finds the borders of events, also near damaged bytes (docs/internals/decisions/damage.md#where-events-go-on). It
+// reads only types and lengths, so it serves the frames of a topic too. All numbers are stored positions. Thread rule:
+// the container's executor. Lifetime: the container outlives the object.
 #pragma once
 
 #include <memory>
@@ -19,6 +19,9 @@ public:
     Borders(Container& container, std::shared_ptr<const Segment> segment)
         : container_{container}, segment_{std::move(segment)} {}
 
+    // Returns the last border up to `goal`, or an earlier one if damage or a long walk lies between. Returns -1 if the
+    // segment lacks that byte, or holds no events. REQUIRES: the segment belongs to no topic.
+    Task<Result<std::int64_t>> before(std::int64_t goal);
     // Returns the likely borders from `from` on and before `limit`, sorted. The caller must confirm one by a walk to a
     // known border. With a `known` border before `from`, the search also follows the lengths in damaged bytes.
     Task<Result<std::vector<std::int64_t>>> guesses(std::int64_t from, std::int64_t limit,
@@ -42,7 +45,7 @@ private:
     Task<Result<std::optional<std::int64_t>>> border_behind(std::int64_t position);
     Task<Result<TieredExtent>> extent_at(std::int64_t position);
     // The ends of appends that the time index has.
-    Task<Result<std::vector<std::int64_t>>> marked();
+    Task<Result<std::vector<std::int64_t>>> marked(bool with_past = true);
 
     Container& container_;
     const std::shared_ptr<const Segment> segment_;

@@ -96,7 +96,8 @@ Task<void> TopicRequests::query(ContainerHandle container, wire::QueryPartition 
         co_return replies_.send(wrong_host(asked));
     if (!segment || !segment->committed.exists || segment->committed.deleted)
         co_return answer(container::Status::kNoSuchSegment);
-    if (!segment->topic || segment->topic->committed.role != container::TopicRole::kPartition)
+    if (segment->topic ? segment->topic->committed.role != container::TopicRole::kPartition
+                       : !lookup || lookup->kind != RecordLookup::kBorder)
         co_return refuse_argument(container, container->fact({}), asked, "the segment belongs to no partition");
     if ((message.query.kind == Kind::kCut || message.query.kind == Kind::kDelete) && !shared_.throttle.may_free())
         co_return answer(container::Status::kFull);

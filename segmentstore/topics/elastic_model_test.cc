@@ -718,10 +718,10 @@ private:
         const auto ask = [&](RecordLookup lookup) {
             return rig_.world.run([&] { return look_up(rig_.container, segment, lookup); }).value();
         };
-        expect(ask({true, position}) == offset, "a record's position has another offset", offset);
-        expect(ask({true, position + 1}) == -1, "the middle of a record has an offset", offset);
-        expect(ask({false, between(0, offset)}) <= position, "a jump passes a later record", offset);
-        const std::int64_t found = ask({false, offset});
+        expect(ask({RecordLookup::kOffset, position}) == offset, "a record's position has another offset", offset);
+        expect(ask({RecordLookup::kOffset, position + 1}) == -1, "the middle of a record has an offset", offset);
+        expect(ask({RecordLookup::kPosition, between(0, offset)}) <= position, "a jump passes a later record", offset);
+        const std::int64_t found = ask({RecordLookup::kPosition, offset});
         expect(found == position || (found < position && frames_of(*segment).has_transactions),
                "a jump misses its record", offset);
     }

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "segmentstore/container/borders.h"
 #include "segmentstore/topics/cuts.h"
 #include "segmentstore/topics/front_positions.h"
 #include "segmentstore/topics/partition_view.h"
@@ -85,13 +86,25 @@ Task<Result<std::int64_t>> position_from(container::Container& container, Segmen
     co_return cut.event.number();
 }
 
+// Returns the start of the frame, which may be a batch of many events.
+Task<Result<std::int64_t>> frame_start(container::Container& container, SegmentHandle segment, EventPosition position) {
+    const container::SegmentFrames& state = frames_of(*segment);
+    if (position < state.start.event || position < state.start.frame.event || position >= state.end.event) co_return -1;
+    StoredFrames frames{container, segment, kLookupAhead};
+    MR_CO_TRY(const TopicPlace place, co_await find_place(frames, position));
+    co_return place.event <= position&& place.event >= frames_of(*segment).start.event ? place.event.number() : -1;
+}
+
 }  // namespace
 
 Task<Result<std::int64_t>> look_up(ContainerHandle container, SegmentHandle segment, RecordLookup lookup) {
+    if (!segment->topic) co_return co_await container::Borders{*container, segment}.before(lookup.number);
     for (int attempt = 1; lookup.number >= 0 && !segment->committed.deleted; ++attempt) {
         const std::uint64_t truncations = frames_of(*segment).truncations;
-        auto search = lookup.finds_offset ? offset_of_event(*container, segment, EventPosition{lookup.number})
-                                          : position_from(*container, segment, RecordOffset{lookup.number});
+        auto search =
+            lookup.kind == RecordLookup::kOffset   ? offset_of_event(*container, segment, EventPosition{lookup.number})
+            : lookup.kind == RecordLookup::kBorder ? frame_start(*container, segment, EventPosition{lookup.number})
+                                                   : position_from(*container, segment, RecordOffset{lookup.number});
         Result<std::int64_t> found = co_await std::move(search);
         if (frames_of(*segment).truncations == truncations) co_return found;
         if (attempt == PartitionView::kAttempts) break;

@@ -9,7 +9,8 @@
 
 namespace millrace::topics {
 
-// REQUIRES: the segment belongs to a partition. Errors: those of StoredFrames::load().
+// REQUIRES: the segment belongs to a partition, or for kBorder to no topic.
+// Errors: those of StoredFrames::load().
 Task<Result<std::int64_t>> look_up(ContainerHandle container, SegmentHandle segment, RecordLookup lookup);
 
 }  // namespace millrace::topics

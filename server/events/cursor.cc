@@ -165,7 +165,8 @@ Task<Result<std::int64_t>> Cursor::first_wanted(SegmentId segment) {
     MR_CO_TRY(const std::int64_t index,
               co_await questions.attribute(position_.stream, segment, stored_attribute(StoredFigure::kPartition)));
     if (index != partition) co_return INT64_MAX;
-    co_return co_await questions.attribute(position_.stream, segment, RecordLookup{false, first_record}.attribute());
+    co_return co_await questions.attribute(position_.stream, segment,
+                                           RecordLookup{RecordLookup::kPosition, first_record}.attribute());
 }
 
 Task<Result<void>> Cursor::look(SegmentId segment) {

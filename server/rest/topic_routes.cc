@@ -90,7 +90,8 @@ Answer find_records(Call& call) {
         const auto ask = [&](AttributeId id) { return questions.attribute(call.stream(), places[i].segment, id); };
         const Result<std::int64_t> partition = co_await ask(stored_attribute(StoredFigure::kPartition));
         Result<std::int64_t> offset = partition;
-        if (partition && *partition >= 0) offset = co_await ask(RecordLookup{true, places[i].offset}.attribute());
+        if (partition && *partition >= 0)
+            offset = co_await ask(RecordLookup{RecordLookup::kOffset, places[i].offset}.attribute());
         if (!offset) co_return offset.error().is(ErrorCode::kNotFound) ? ok() : offset.error();
         if (*offset >= 0) records[i] = {{"partition", *partition}, {"offset", *offset}};
         co_return ok();

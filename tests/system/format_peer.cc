@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Lets scripts use byte streams, batch reads and the state synchronizer, for example to check compatibility with the
-// Java client.
+// Lets scripts use byte streams, batch reads, scans and the state synchronizer, for example to check compatibility with
+// the Java client.
 #include <array>
 #include <iostream>
 #include <string>
@@ -15,10 +15,12 @@ namespace {
 
 constexpr const char* kUsage = R"(usage: millrace_format_peer CONTROLLER COMMAND ...
   bytes-write STREAM [seal]     append stdin, and print the end offset
-  bytes-read STREAM [OFFSET]    print the bytes up to the current tail
+  bytes-read STREAM [OFFSET [LENGTH]]
+                                print the bytes, by default up to the current tail
   bytes-truncate STREAM OFFSET
   batch-ranges STREAM           print SEGMENT_ID BEGIN END RANGE for each range
   batch-read RANGE              print the events, one per line
+  table-first TABLE N           print the values of the first N rows
   counter STREAM N [compact]    add 1 to a SharedCounter N times, and print its value
 )";
 constexpr std::chrono::seconds kWait{1};
@@ -34,12 +36,14 @@ Result<void> write_bytes(Client& client, const StreamName& stream, bool seal) {
     return ok();
 }
 
-Result<void> read_bytes(Client& client, const StreamName& stream, const std::string& offset) {
+Result<void> read_bytes(Client& client, const StreamName& stream, const std::string& offset,
+                        const std::string& length) {
     MR_TRY(const auto reader, client.create_byte_reader(stream));
     if (!offset.empty()) MR_TRY_VOID(reader->seek(std::stoll(offset)));
     MR_TRY(const ByteBounds bounds, reader->bounds());
-    while (reader->offset() < bounds.tail) {
-        MR_TRY(const auto next, reader->read(static_cast<std::size_t>(bounds.tail - reader->offset()), kWait));
+    const std::int64_t end = length.empty() ? bounds.tail : reader->offset() + std::stoll(length);
+    while (reader->offset() < end) {
+        MR_TRY(const auto next, reader->read(static_cast<std::size_t>(end - reader->offset()), kWait));
         std::cout << as_text(next.bytes);
     }
     return ok();
@@ -63,6 +67,16 @@ Result<void> read_range(Client& client, const std::string& text) {
     }
 }
 
+Result<void> print_first_rows(Client& client, const StreamName& name, int rows) {
+    MR_TRY(const auto table, client.tables().open({name.scope, name.stream}));
+    MR_TRY(const auto entries, table->scan({}));
+    for (int i = 0; i < rows; ++i) {
+        MR_TRY(const std::optional<TableEntry> entry, entries->next());
+        if (entry) std::cout << entry->value << '\n';
+    }
+    return ok();
+}
+
 Result<void> count(Client& client, const StreamName& stream, int times, bool compact) {
     testing::SharedCounter counter;
     MR_TRY(const auto synchronizer, client.create_synchronizer(stream, counter));
@@ -80,8 +94,9 @@ Result<void> run(std::vector<std::string> words) {
     if (command == "batch-read") return read_range(*client, words[2]);
     MR_TRY(const StreamName stream, StreamName::parse(words[2]));
     if (command == "bytes-write") return write_bytes(*client, stream, words[3] == "seal");
-    if (command == "bytes-read") return read_bytes(*client, stream, words[3]);
+    if (command == "bytes-read") return read_bytes(*client, stream, words[3], words[4]);
     if (command == "batch-ranges") return list_ranges(*client, stream);
+    if (command == "table-first") return print_first_rows(*client, stream, std::stoi(words[3]));
     if (command == "counter") return count(*client, stream, std::stoi(words[3]), words[4] == "compact");
     if (command != "bytes-truncate") return Error{ErrorCode::kInvalidArgument, kUsage};
     MR_TRY(const auto writer, client->create_byte_writer(stream));

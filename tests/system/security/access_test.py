@@ -417,7 +417,7 @@ class FramesTest(AccessCase):
                 self.assertEqual(self.answer(connection, sample_frame(row, own, token, source=SEGMENT)), FAILED)
 
         # A writer may read other attributes, but these show the sizes of records.
-        for tag in (b"mr-offs@", b"mr-posn@"):
+        for tag in (b"mr-offs@", b"mr-posn@", b"mr-bord@"):
             connection = self.connect()
             connection.send(
                 GET_SEGMENT_ATTRIBUTE, bytes(8) + utf(SEGMENT) + tag + bytes(8) + utf(signed("orders", "APPEND"))
