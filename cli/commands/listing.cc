@@ -126,16 +126,27 @@ int print_listing(const CommandLine& line, const ListWords& words, const Listing
     return failed ? fail(line, *failed) : kDone;
 }
 
+Result<std::int64_t> live_bytes_of(Client& client, const StreamName& name, const StreamDescription& stream) {
+    // Only such streams keep bytes that their description lacks, and the question takes a dozen calls.
+    if (stream.sealed || stream.topic || stream.epoch != StreamEpoch{0}) {
+        MR_TRY(const StreamStorage storage, client.streams().storage(name));
+        return storage.live_bytes;
+    }
+    std::int64_t bytes = 0;
+    for (const SegmentDescription& segment : stream.segments) bytes += segment.length - segment.start_offset;
+    return bytes;
+}
+
 Result<ListedDetails> stream_details(Client& client, const std::string& scope, const std::string& name) {
     MR_TRY(const StreamDescription stream, client.streams().describe({scope, name}));
-    const Result<StreamStorage> storage = client.streams().storage({scope, name});
-    if (!storage && !storage.error().is(ErrorCode::kUnsupported)) return storage.error();
+    const Result<std::int64_t> bytes = live_bytes_of(client, {scope, name}, stream);
+    if (!bytes && !bytes.error().is(ErrorCode::kUnsupported)) return bytes.error();
     const std::string state = stream.sealed ? "sealed" : "active";
     ListedDetails details{{{"state", state}, {"segments", stream.segments.size()}, {"stored_bytes", nullptr}},
                           {state, with_commas(stream.segments.size()), "?"}};
-    if (storage) {
-        details.fields["stored_bytes"] = storage->live_bytes;
-        details.cells.back() = rounded_size(static_cast<double>(storage->live_bytes));
+    if (bytes) {
+        details.fields["stored_bytes"] = *bytes;
+        details.cells.back() = rounded_size(static_cast<double>(*bytes));
     }
     if (!stream.topic) return details;
     std::uint64_t offsets = 0;
