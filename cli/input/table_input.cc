@@ -4,7 +4,7 @@
 #include <condition_variable>
 #include <mutex>
 #include <optional>
-#include <set>
+#include <unordered_set>
 
 #include "cli/input/line_reader.h"
 #include "common/base/lines.h"
@@ -24,7 +24,10 @@ public:
 
     // Returns false once any line has failed.
     bool put(std::uint64_t line, TablePut entry) {
-        const TableKey key = entry.key.trimmed();
+        // Two keys with one hash only wait for each other.
+        const TableKey parts = entry.key.trimmed();
+        const std::size_t key =
+            31 * std::hash<std::string>{}(parts.primary) + std::hash<std::string>{}(parts.secondary);
         {
             // Requests in flight may be reordered, so wait for the previous line with the same key.
             std::unique_lock lock{mutex_};
@@ -62,7 +65,7 @@ private:
     Table& table_;
     std::mutex mutex_;
     std::condition_variable answered_;
-    std::set<TableKey> in_flight_;
+    std::unordered_set<std::size_t> in_flight_;  // the hashes of keys
     std::uint64_t stored_ = 0;
     std::optional<Error> error_;
     std::uint64_t failed_line_ = 0;
