@@ -56,10 +56,21 @@ add_executable(millrace main.cc)
 # Only the program chooses an allocator. Libraries leave that to their users, and sanitizers bring their own.
 if(NOT MILLRACE_SANITIZER)
   find_library(MILLRACE_JEMALLOC jemalloc REQUIRED)
-  # The dynamic loader searches the libraries for each symbol in this order, which is half of a command's start. So
-  # those with the most used symbols come first. The allocator must precede the two libraries whose functions it replaces.
+  # As shared libraries, these fifty would double the CPU time of a short command
+  # (docs/internals/decisions/foundations.md#private-libraries). Schemas import protobuf's own files by name, so all of
+  # that archive is needed.
+  find_library(MILLRACE_GRPC_ARCHIVE libgrpc.a REQUIRED)
+  cmake_path(GET MILLRACE_GRPC_ARCHIVE PARENT_PATH folder)
+  set(archives grpc++ grpc gpr address_sorting upb* re2 absl_*)
+  list(TRANSFORM archives REPLACE "^(.+)$" "${folder}/lib\\1.a")
+  file(GLOB archives ${archives})
+  list(FILTER archives EXCLUDE REGEX "libabsl_.*(test|mock)")
+  # The dynamic loader searches the libraries for each symbol in this order, so those with the most used symbols come
+  # first. The allocator must precede the two libraries whose functions it replaces. Options come before the libraries,
+  # so the archives supply their symbols, and --as-needed drops the shared libraries of the same names.
   target_link_options(millrace PRIVATE ${MILLRACE_JEMALLOC} -lstdc++ -lc $<TARGET_FILE:RocksDB::rocksdb-shared>
-    $<TARGET_FILE:gRPC::grpc> $<TARGET_FILE:OpenSSL::Crypto> $<TARGET_FILE:protobuf::libprotobuf> LINKER:--as-needed)
+    $<TARGET_FILE:OpenSSL::Crypto> LINKER:--whole-archive,${folder}/libprotobuf.a,--no-whole-archive ${archives}
+    LINKER:--as-needed)
 else()
   target_link_libraries(millrace PRIVATE $<TARGET_OBJECTS:millrace_byte_buffer>)
 endif()

@@ -13,7 +13,7 @@
 
 namespace millrace::cli {
 
-void add_commands(CLI::App& root, CommandLine& line) {
+void add_commands(CLI::App& root, CommandLine& line, std::string_view first_word) {
     root.description("Millrace: a durable, elastic stream store.");
     root.name("millrace");
     set_help_format(root);
@@ -24,6 +24,13 @@ void add_commands(CLI::App& root, CommandLine& line) {
         "'millrace help --markdown' prints all of it as one page. 'ls' is short for 'list'.\n"
         "Exit codes: 0 done, 1 refused or failed, 2 wrong usage.");
     root.require_subcommand(1);
+    // Scripts run these in loops, and defining all commands would take a quarter of their CPU time.
+    const std::pair<std::string_view, decltype(&add_read_command)> frequent[] = {
+        {"read", add_read_command},    {"write", add_write_command},  {"stream", add_stream_commands},
+        {"table", add_table_commands}, {"group", add_group_commands}, {"scope", add_scope_commands}};
+    for (const auto& [name, add] : frequent) {
+        if (name == first_word) return add(root, line);
+    }
     add_standalone_command(root, line);
     add_node_commands(root, line);
     add_cluster_commands(root, line);

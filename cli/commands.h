@@ -3,12 +3,15 @@
 // The list of all commands.
 #pragma once
 
+#include <string_view>
+
 #include "cli/command.h"
 
 namespace millrace::cli {
 
-// Adds all commands, and the help text and options of `root` itself.
-void add_commands(CLI::App& root, CommandLine& line);
+// Adds all commands, and the help text and options of `root` itself. With the `first_word` of a command line, it may
+// leave out the other commands.
+void add_commands(CLI::App& root, CommandLine& line, std::string_view first_word = {});
 // Each adds its commands to `root`; `line` outlives the parse and the action.
 void add_standalone_command(CLI::App& root, CommandLine& line);
 void add_node_commands(CLI::App& root, CommandLine& line);

@@ -115,7 +115,7 @@ int run(const std::vector<std::string>& given) {
 
     CLI::App app;
     CommandLine line;
-    add_commands(app, line);
+    add_commands(app, line, arguments.empty() ? "" : arguments.front());
 
     if (!given.empty() && given.front() == "__complete")
         return complete_names(app, line, {given.begin() + 1, given.end()});

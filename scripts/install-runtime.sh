@@ -8,10 +8,9 @@ source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
 packages=(
     ca-certificates
-    'libgrpc++1.51t64|libgrpc++1.51' 'libgrpc29t64|libgrpc29' 'libprotobuf32t64|libprotobuf32'
-    'librocksdb9.10|librocksdb7.8' libzookeeper-mt2 libjemalloc2
+    'libcares2|libc-ares2' 'librocksdb9.10|librocksdb7.8' libzookeeper-mt2 libjemalloc2
     'libcurl4t64|libcurl4' 'libssl3t64|libssl3' libpugixml1v5 zlib1g libzstd1 liblz4-1 libsnappy1v5
-    'libspdlog1.15|libspdlog1.10' 'libfmt10|libfmt9' 'libre2-11|libre2-9'
+    'libspdlog1.15|libspdlog1.10' 'libfmt10|libfmt9'
     # Only `millrace mirror --topics` loads this one.
     librdkafka1
 )

@@ -33,7 +33,8 @@ cp --dereference "${libraries[@]}" "$tree/libexec/lib/"
 # dpkg knows some of the files below /lib, and others below /usr/lib.
 mapfile -t patterns < <(realpath "${libraries[@]}" | sed -E 's|^(/usr)?|*|')
 mapfile -t packages < <(dpkg-query --search "${patterns[@]}" /usr/share/ca-certificates/mozilla \
-    /usr/include/{boost/asio.hpp,CLI/CLI.hpp,nlohmann/json.hpp} | cut -d: -f1 | sort -u)
+    /usr/include/{absl/base/config.h,boost/asio.hpp,CLI/CLI.hpp,google/protobuf/message.h} \
+    /usr/include/{grpc/grpc.h,nlohmann/json.hpp,re2/re2.h} | cut -d: -f1 | sort -u)
 for package in "${packages[@]}"; do cp "/usr/share/doc/$package/copyright" "$licences/$package.txt"; done
 cp -r /usr/share/common-licenses "$licences/"
 {

@@ -32,7 +32,8 @@ foreach(package IN LISTS CPACK_COMPONENTS_ALL)
 endforeach()
 install_for(millrace DIRECTORY ${PROJECT_SOURCE_DIR}/docs/ DESTINATION share/doc/millrace)
 # The executable contains these libraries.
-millrace_install_licences(share/doc/millrace/licences "libboost1.*[0-9]-dev;libcli11-dev;libyaml-dev;nlohmann-json3-dev"
+millrace_install_licences(share/doc/millrace/licences
+  "libabsl-dev;libboost1.*[0-9]-dev;libcli11-dev;libgrpc-dev;libprotobuf-dev;libre2-dev;libyaml-dev;nlohmann-json3-dev"
   COMPONENT millrace EXCLUDE_FROM_ALL)
 install_for(libmillrace_dev DIRECTORY ${PROJECT_SOURCE_DIR}/client/examples DESTINATION share/doc/libmillrace-dev)
 
