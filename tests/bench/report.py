@@ -214,6 +214,7 @@ PARTS = [
     ),
     Part("table-keys", "table_bench", ("--rounds", "0"), ("--rounds", "0", "--keys", "10000"), rounds=0),
     Part("http", "http_bench", (), ("--events", "400000")),
+    Part("jobs", "jobs_bench", (), ("--events", "5000", "--streams", "5")),
     Part("security", "security_bench", ("--scale", "2"), ("--scale", "0.1")),
     Part(
         "cluster",

@@ -167,6 +167,20 @@ def costs() -> dict[str, Table]:
             ("no work and no order, 4 workers", of("queues", "rate")("records/s, Millrace")),
             ("the same on Kafka 4.4, which does not sync", of("queues", "rate")("records/s, Kafka")),
         ),
+        "jobs": Table(
+            ("µs of CPU time for an event", "100 B", "410 B"),
+            *(
+                (job, *(of("jobs", scenario)(f"us, {job}, {size}") for size in ("100 B", "410 B")))
+                for scenario, job in (
+                    ("commands", "write"),
+                    ("commands", "write --schema, Avro"),
+                    ("commands", "read"),
+                    ("commands", "read --framing json"),
+                    ("pages", "decode=true, Avro"),
+                    ("tables", "table load"),
+                )
+            ),
+        ),
         "state-cost": Table(
             ("µs of CPU time for an event", "client", "server"),
             *(
