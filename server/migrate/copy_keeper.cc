@@ -32,7 +32,9 @@ CopyKeeper::CopyKeeper(Runtime runtime, rpc::Rpc& rpc, const cluster::View& view
 CopyKeeper::CopyKeeper(Runtime runtime, metadata::MetadataStore& metadata, std::uint32_t containers,
                        std::unique_ptr<storage::LongTermStorage> storage, std::chrono::nanoseconds period)
     : runtime_{runtime}, storage_{std::move(storage)}, period_{period} {
-    store_ = [this, &metadata, containers] { return save_server_metadata(runtime_, metadata, *storage_, containers); };
+    store_ = [this, &metadata, containers] {
+        return save_server_metadata(runtime_, metadata, *storage_, containers, &last_);
+    };
     gate_.spawn(runtime_.executor, [this] { return run(); });
 }
 
@@ -72,7 +74,7 @@ Task<void> CopyKeeper::run() {
 
 Task<Result<void>> CopyKeeper::save_now() {
     const Permits::Permit permit = co_await saving_.take();
-    last_.name.reset();  // read everything, so that the copy does not depend on the reports of controllers
+    last_.must_store = true;
     co_return co_await save();
 }
 

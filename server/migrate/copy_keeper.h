@@ -28,7 +28,8 @@ public:
     CopyKeeper(Runtime runtime, metadata::MetadataStore& metadata, std::uint32_t containers,
                std::unique_ptr<storage::LongTermStorage> storage, std::chrono::nanoseconds period);
 
-    // Saves a copy that has all changes from before the call, even if another node is responsible.
+    // Reads all metadata and stores a new copy, even if nothing has changed or another node is responsible. The copy
+    // shows a backup that it reads the storage of the servers that it has flushed.
     Task<Result<void>> save_now();
     // Why copies have failed for a whole period; empty if they have not.
     std::string trouble() const;

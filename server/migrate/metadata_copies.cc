@@ -218,8 +218,9 @@ Task<Result<StoredCopy>> store_copy(Runtime runtime, metadata::SettledStore& sto
     MetadataCopy copy{runtime.clock.wall_now().time_since_epoch().count(), settings, {}};
     // After a failure, the next copy reads everything.
     const std::optional<CopyName> known = std::exchange(last->name, std::nullopt);
+    const bool must_store = std::exchange(last->must_store, false);
     std::optional<Tree> changed;
-    if (has_base && known == copies.back()) {
+    if (has_base && known == copies.back() && !must_store) {
         MR_CO_TRY(changed, co_await controller::backup::read_changed_nodes(store, last->changes, last->pending));
     } else {
         (void)co_await last->changes.poll();  // later polls continue from here
@@ -247,6 +248,7 @@ Task<Result<StoredCopy>> store_copy(Runtime runtime, metadata::SettledStore& sto
         copy.nodes = std::move(*changed);
     }
     const CopyName name{generation, copies.empty() ? 1 : copies.back().number + 1};
+    if (must_store && base) base->settings.clear();  // the copy then counts as changed, but still shares its parts
     MR_CO_TRY(const bool is_new, co_await store_if_changed(runtime, storage, name, std::move(copy), is_all, base));
     last->name = is_new ? name : copies.back();
     last->settings = std::move(settings);
@@ -294,7 +296,8 @@ records::ClusterSettings settings_of_server(std::uint32_t containers, const stor
 }
 
 Task<Result<StoredCopy>> save_server_metadata(Runtime runtime, metadata::MetadataStore& session,
-                                              storage::LongTermStorage& storage, std::uint32_t containers) {
+                                              storage::LongTermStorage& storage, std::uint32_t containers,
+                                              LastCopy* last) {
     metadata::SettledStore store{session, runtime.clock};
     MR_CO_TRY(const Generation generation, co_await read_generation(store));
     // The first copy of an abandoned import would count as the newest for ever.
@@ -303,7 +306,7 @@ Task<Result<StoredCopy>> save_server_metadata(Runtime runtime, metadata::Metadat
         if (copy.generation > generation) MR_CO_TRY_VOID(co_await storage.remove_document(copy.document()));
     }
     const std::string settings = settings_of_server(containers, storage.id()).SerializeAsString();
-    co_return co_await store_and_prune(runtime, store, settings, generation, storage, nullptr);
+    co_return co_await store_and_prune(runtime, store, settings, generation, storage, last);
 }
 
 }  // namespace millrace::migrate

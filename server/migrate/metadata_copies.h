@@ -43,6 +43,7 @@ struct LastCopy {
     std::optional<CopyName> name{};  // empty: the next copy reads everything
     std::string settings{};
     std::set<std::string> pending{};  // changed paths that the copy may lack
+    bool must_store = false;          // the next copy is stored even if nothing has changed
 };
 
 struct StoredCopy {
@@ -64,6 +65,7 @@ Task<Result<StoredCopy>> save_metadata(Runtime runtime, metadata::MetadataStore&
 records::ClusterSettings settings_of_server(std::uint32_t containers, const storage::StorageId& storage);
 // Like save_metadata(), for the store of a standalone server.
 Task<Result<StoredCopy>> save_server_metadata(Runtime runtime, metadata::MetadataStore& session,
-                                              storage::LongTermStorage& storage, std::uint32_t containers);
+                                              storage::LongTermStorage& storage, std::uint32_t containers,
+                                              LastCopy* last = nullptr);
 
 }  // namespace millrace::migrate

@@ -55,6 +55,7 @@ private:
     Task<Result<void>> start_controller();
     Task<Result<void>> announce_kafka();
     cluster::ChoreStep begin_chore(cluster::Chore chore);
+    Task<Result<void>> save_metadata();
 
     ServerProcess& process_;
     const ServerSettings& settings_;
@@ -146,15 +147,26 @@ Task<Result<void>> StandaloneServer::start() {
 
 cluster::ChoreStep StandaloneServer::begin_chore(cluster::Chore chore) {
     cluster::ChoreStep step = store_->begin_chore(chore);
-    if (chore != cluster::Chore::kFlush || !copy_keeper_) return step;
+    if (chore != cluster::Chore::kFlush || !metadata_) return step;
     return [this, step](cluster::ChoreReport& report) -> Task<bool> {
         if (!co_await step(report)) co_return false;
-        const Result<void> saved = co_await copy_keeper_->save_now();
+        const Result<void> saved = co_await save_metadata();
         if (saved) co_return true;
         report.obstacle = "the metadata is not saved yet: " + saved.error().detail();
         co_await sleep_for(runtime_.clock, kCopyMetadataRetry);
         co_return false;
     };
+}
+
+// A storage inside the data directory is lost together with the metadata, so only a backup needs a copy there.
+Task<Result<void>> StandaloneServer::save_metadata() {
+    if (copy_keeper_) co_return co_await copy_keeper_->save_now();
+    MR_CO_TRY(const auto storage,
+              co_await storage::open_storage(runtime_, "file:" + settings_.data_dir->text + "/storage"));
+    migrate::LastCopy last{.changes = controller::store::ChangeFeed::none(), .must_store = true};
+    MR_CO_TRY_VOID(co_await migrate::save_server_metadata(runtime_, *metadata_, *storage,
+                                                          static_cast<std::uint32_t>(*settings_.containers), &last));
+    co_return ok();
 }
 
 // Groups, queues and Kafka's clients see a cluster of one node, which takes its id from the journal.

@@ -106,6 +106,11 @@ class StandaloneTest(RotCase):
         mark.unlink()
         self.write(3)
         self.fails(f"admin recover --dry-run --storage file:{self.storage}", "millrace admin restore-mark")
+        self.restore_mark()
+        self.assertEqual(mark.read_bytes(), sound)
+        # Without the copy of the metadata that a flush has stored, only the data directory has the id.
+        mark.unlink()
+        (self.storage / "meta").rename(self.path("meta"))
         self.fails(f"admin restore-mark --storage file:{self.storage}", "--node-dir")
         Path(self.path("unmounted")).mkdir()
         self.fails(f"admin restore-mark --storage file:{self.path('unmounted')} {' '.join(own)}", "is empty")
