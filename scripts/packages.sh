@@ -15,6 +15,12 @@ die() {
     exit 1
 }
 
+need_debian() {
+    { command -v dpkg-query && command -v apt-get; } >/dev/null ||
+        die "This needs Debian 12 or 13 (or something with their packages): apt-get and dpkg-query are not here. With Docker:
+  docker run --rm -it -v $(printf %q "$root"):/millrace -w /millrace debian:12 $FIRST_SCRIPT"
+}
+
 installed() { [[ $(dpkg-query -W -f='${db:Status-Status}' "$1" 2>/dev/null) == installed ]]; }
 # known ONE|OTHER: prints the first that the archive has; the first when it has none, so that apt-get names it.
 known() {
@@ -32,9 +38,7 @@ install_packages() {
     shift 2
     local -a missing=() as_root=() names=()
     local package name
-    { command -v dpkg-query && command -v apt-get; } >/dev/null ||
-        die "This needs Debian 12 or 13 (or something with their packages): apt-get and dpkg-query are not here. With Docker:
-  docker run --rm -it -v $(printf %q "$root"):/millrace -w /millrace debian:12 $FIRST_SCRIPT"
+    need_debian
     for package in "$@"; do
         for name in ${package//|/ }; do
             ! installed "$name" || continue 2
@@ -63,10 +67,24 @@ Debian 12 (bookworm) or 13 (trixie), main: check the sources in /etc/apt and the
     fi
 }
 
-# Checks the executable that the variable MILLRACE names, if it is set, and makes its path absolute.
+# Checks the executable that the variable MILLRACE names, if it is set, and makes its path absolute. It may also name a
+# release's tarball, which is then unpacked into build/tarball.
 resolve_millrace() {
     [[ -n ${MILLRACE:-} ]] || return 0
     local found
+    if [[ $MILLRACE == *.tar.xz && -f $MILLRACE ]]; then
+        command -v xz >/dev/null || [[ $OSTYPE == darwin* ]] || install_packages "xz" install-xz.log xz-utils >&2
+        # A server may still run from another tarball, so each has a directory of its own.
+        found=$root/build/tarball/$(cksum <"$MILLRACE" | tr ' ' -)
+        if [[ ! -d $found ]]; then
+            mkdir -p "$found.new"
+            { tar -xf "$MILLRACE" -C "$found.new" --strip-components 1 && [[ -x $found.new/bin/millrace ]]; } ||
+                die "${0##*/}: MILLRACE is '$MILLRACE', which is not a complete tarball of Millrace."
+            mv "$found.new" "$found"
+        fi
+        MILLRACE=$found/bin/millrace
+        return
+    fi
     found=$(type -P -- "$MILLRACE") || die "${0##*/}: MILLRACE is '$MILLRACE', which is not an executable. Correct or unset it."
     MILLRACE=$(realpath --no-symlinks -- "$found")
 }

@@ -9,7 +9,7 @@
 # With --bookkeeper, the nodes use three of Apache's bookies instead of their own.
 # quickstart.sh --flink instead shows a Flink job that grows and shrinks with the load of a Kafka producer.
 # quickstart.sh --state shows C++ workers whose counts stay exact while their stream splits and one of them is killed.
-# The variable MILLRACE names an executable to use instead of building one.
+# The variable MILLRACE names an executable or a release's tarball to use instead of building one.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
@@ -33,6 +33,7 @@ done
 [[ -z $bookkeeper || -n $cluster ]] || die "quickstart.sh: --bookkeeper needs --cluster. $usage"
 [[ -z $flink || -z $state$cluster$own_file ]] || die "quickstart.sh: --flink takes no other argument. $usage"
 [[ -z $state || -z $cluster$own_file ]] || die "quickstart.sh: --state takes no other argument. $usage"
+[[ $OSTYPE == linux* ]] || need_debian
 resolve_millrace
 
 millrace=${MILLRACE:-$root/build/release/bin/millrace}

@@ -24,6 +24,8 @@
 # Exits with 0 only when every part has passed.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
+# Other kinds of Linux can run the parts that install nothing.
+[[ $OSTYPE == linux* && -n $(command -v nproc) ]] || need_debian
 
 usual=(install quick system java cluster unit)
 all=("${usual[@]}" lint tidy second night asan tsan)
