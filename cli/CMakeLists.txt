@@ -10,7 +10,7 @@ millrace_library(cli
     bench/bench_null_server.cc bench/bench_read.cc bench/bench_write.cc bench/click_events.cc bench/histogram.cc
     bench/null_controller.cc
     bench/null_server.cc client_login.cc client_profile.cc command.cc command_tree.cc commands.cc commands/admin.cc
-    commands/bench.cc commands/bookmark.cc
+    commands/backup_command.cc commands/bench.cc commands/bookmark.cc
     commands/cluster_command.cc commands/completion_command.cc commands/flink_command.cc
     commands/group.cc commands/group_skip.cc commands/kafka_group.cc commands/listing.cc
     commands/metrics_command.cc commands/migrate_commands.cc commands/mirror_command.cc commands/mirror_kafka.cc

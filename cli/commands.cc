@@ -4,6 +4,7 @@
 #include <CLI/CLI.hpp>
 
 #include "cli/commands.h"
+#include "cli/commands/backup_command.h"
 #include "cli/commands/migrate_commands.h"
 #include "cli/commands/secrets_command.h"
 #include "cli/commands/top_command.h"
@@ -36,6 +37,8 @@ void add_commands(CLI::App& root, CommandLine& line, std::string_view first_word
     add_cluster_commands(root, line);
     add_top_command(root, line);
     add_import_commands(*root.get_subcommand("cluster"), line);
+    add_backup_command(root, line);
+    add_restore_command(root, line);
     add_scope_commands(root, line);
     add_stream_commands(root, line);
     add_write_command(root, line);

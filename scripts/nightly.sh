@@ -230,6 +230,7 @@ night_remedies() {
     may_skip python3 -uB tests/system/remedies/nodes_test.py -v
     may_skip python3 -uB tests/system/remedies/damage_test.py -v
     may_skip python3 -uB tests/system/remedies/restore_test.py -v
+    may_skip python3 -uB tests/system/server/backup_test.py -v
     may_skip python3 -uB tests/system/remedies/rot_test.py -v
     may_skip python3 -uB tests/system/remedies/server_test.py -v
     local program

@@ -7,6 +7,7 @@
 
 #include <CLI/CLI.hpp>
 
+#include "cli/commands/backup_command.h"
 #include "cli/render/recovery_report.h"
 #include "cli/settings_options.h"
 #include "common/keyvalue/rocksdb/rocksdb_engine.h"
@@ -19,6 +20,7 @@
 #include "server/migrate/new_server.h"
 #include "server/migrate/ownership.h"
 #include "server/migrate/recover.h"
+#include "server/migrate/restore.h"
 #include "server/node/process/node_settings.h"
 #include "server/os/data_directory.h"
 #include "server/os/machine.h"
@@ -67,6 +69,8 @@ struct Tool {
     bool verify = false;
     std::string new_directory;  // of a recovered standalone server
     bool uses_only_storage = false;
+    migrate::RestoreRequest restore;
+    bool lists_backups = false;
     std::shared_ptr<metadata::KnownAddresses> addresses = std::make_shared<metadata::KnownAddresses>();
 
     bool needs_zookeeper() const { return !uses_only_storage && !dry_run && new_directory.empty(); }
@@ -89,7 +93,8 @@ Task<Result<void>> with_zookeeper(Runtime runtime, const CommandLine& line, cons
 int run_tool(CommandLine& line, const Tool& tool, ToolAction action) {
     // These commands need the client settings only for --output.
     if (const Result<void> loaded = load_settings(line, line.client); !loaded) return fail_usage(line, loaded.error());
-    if (!tool.settings.storage_place.given()) {
+    // A restored server has its storage in its data directory by default, and a look at a backup needs none.
+    if (!tool.settings.storage_place.given() && (tool.restore.backups.empty() || tool.needs_zookeeper())) {
         return fail_usage(line, {ErrorCode::kInvalidArgument, "--storage is required"});
     }
     log_line::set_level(log_line::Level::kWarn);
@@ -166,7 +171,7 @@ Task<Result<void>> recover_standalone(Runtime runtime, const CommandLine& line, 
     const std::string& directory = tool.new_directory;
     MR_CO_TRY_VOID(co_await runtime.disk.create_directories(directory));
     // A server with the default storage answers no question there, so only its lock shows that it runs.
-    const std::string storage = storage::directory_of_place(tool.settings.storage_root());
+    const std::string storage = storage::directory_of_place(request.cluster.storage_root);
     if (!storage.empty() && !tool.force)
         MR_CO_TRY_VOID(co_await run_blocking(runtime.blocking, [&] { return claim_storage(storage, directory); }));
     MR_CO_TRY_VOID(
@@ -178,8 +183,8 @@ Task<Result<void>> recover_standalone(Runtime runtime, const CommandLine& line, 
     co_return ok();
 }
 
-Task<Result<void>> recover_action(Runtime runtime, metadata::MetadataStore* session, const CommandLine& line,
-                                  const Tool& tool) {
+Task<Result<void>> recover_from(std::string place, Runtime runtime, metadata::MetadataStore* session,
+                                const CommandLine& line, const Tool& tool) {
     bool has_damage = false;
     const auto print = [&](const migrate::RecoveryReport& report) -> Result<std::string> {
         has_damage = report.has_damage;
@@ -188,6 +193,7 @@ Task<Result<void>> recover_action(Runtime runtime, metadata::MetadataStore* sess
         return Error{ErrorCode::kIo, "stopped, because the report of losses cannot be printed. Run the command again"};
     };
     migrate::RecoverRequest request{tool.settings.cluster_request(), tool.settings.log.given(), tool.verify, print};
+    request.cluster.storage_root = std::move(place);
     request.node_directories = tool.node_directories;
     for (const std::string& directory : tool.node_directories) {
         if (!co_await run_blocking(runtime.blocking, [&directory] { return is_served(directory); })) continue;
@@ -204,6 +210,32 @@ Task<Result<void>> recover_action(Runtime runtime, metadata::MetadataStore* sess
     remark(line, tool.dry_run ? "this was a dry run; nothing has changed"
                               : "the cluster at " + *tool.settings.zookeeper +
                                     " is ready. Start the nodes, each with a new data directory");
+    co_return ok();
+}
+
+Task<Result<void>> recover_action(Runtime runtime, metadata::MetadataStore* session, const CommandLine& line,
+                                  const Tool& tool) {
+    return recover_from(tool.settings.storage_root(), runtime, session, line, tool);
+}
+
+Task<Result<void>> restore_action(Runtime runtime, metadata::MetadataStore* session, const CommandLine& line,
+                                  const Tool& tool) {
+    if (tool.lists_backups) co_return co_await print_backups(runtime, line, tool.restore.backups);
+    migrate::RestoreRequest request = tool.restore;
+    request.progress = progress_printer(runtime, line);
+    if (tool.dry_run) {
+        MR_CO_TRY(const migrate::Manifest backup, co_await migrate::verify_backup(runtime, request));
+        print_backup(line, backup, "is intact");
+        co_return ok();
+    }
+    server::secrets::close_new_files_to_others();
+    request.data_directory = tool.new_directory;
+    request.zookeeper = *tool.settings.zookeeper;
+    request.storage = tool.settings.storage_root();
+    if (request.storage.empty()) request.storage = "file:" + tool.new_directory + "/storage";
+    request.recover = [&, place = request.storage] { return recover_from(place, runtime, session, line, tool); };
+    MR_CO_TRY_VOID(co_await migrate::restore_backup(runtime, session, std::move(request)));
+    remark(line, "a backup has no users and no keys. With security on, give the servers their secrets again");
     co_return ok();
 }
 
@@ -302,6 +334,43 @@ void add_recover_command(CLI::App& admin, CommandLine& line) {
         "  millrace admin recover --storage file:/mnt/millrace --data-dir /var/lib/millrace\n"
         "  millrace admin recover --storage file:/mnt/millrace --zookeeper zk1:2181/millrace-2");
     add_restore_mark_command(admin, line);
+}
+
+void add_restore_command(CLI::App& root, CommandLine& line) {
+    const auto tool = std::make_shared<Tool>(true);
+    CLI::App* command =
+        add_tool(root, line, tool, "restore", "Create a new server or cluster from a backup", restore_action);
+    command->parse_complete_callback([&line] {
+        line.settings_hint = "Name a new server with --data-dir, or a new cluster with --zookeeper and --storage.";
+    });
+    add_backups_argument(*command, tool->restore.backups);
+    command
+        ->add_option("--data-dir", tool->new_directory,
+                     "Create a standalone server in this new directory, instead of a cluster")
+        ->transform(with_home)
+        ->excludes("--zookeeper")
+        ->type_name("DIR");
+    command->add_option("--number", tool->restore.number, "The backup's number, if not the newest")
+        ->check(CLI::Range(1, 1000000000))
+        ->type_name("N");
+    command->add_flag_callback(
+        "--list", [tool] { tool->lists_backups = tool->uses_only_storage = true; }, "Only list the backups");
+    command->add_flag("--dry-run", tool->dry_run, "Only read the whole backup, and exit with 1 if it is damaged");
+    command
+        ->add_flag_callback(
+            "--allow-damage", [tool] { tool->restore.allows_damage = tool->verify = true; },
+            "Restore what remains of a damaged backup, and report the losses")
+        ->excludes("--dry-run");
+    add_output_option(*command, line);
+    command->footer(
+        "The data directory or ZooKeeper's path, and the storage, must be new or empty. The command only reads the "
+        "backup.\n"
+        "Use the servers' account. If the command fails or is killed, run it again. docs/operate/backup.md has the "
+        "steps.\n"
+        "Examples:\n"
+        "  millrace restore /backup/millrace --list\n"
+        "  millrace restore /backup/millrace --data-dir /var/lib/millrace\n"
+        "  millrace restore s3://backups/millrace --zookeeper zk1:2181/millrace-2 --storage file:/mnt/millrace-2");
 }
 
 }  // namespace millrace::cli

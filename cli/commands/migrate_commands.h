@@ -11,5 +11,6 @@ namespace millrace::cli {
 void add_import_commands(CLI::App& cluster, CommandLine& line);
 // millrace admin recover
 void add_recover_command(CLI::App& admin, CommandLine& line);
+void add_restore_command(CLI::App& root, CommandLine& line);
 
 }  // namespace millrace::cli

@@ -9,12 +9,12 @@
 #include "segmentstore/tiering/history.h"
 #include "segmentstore/tiering/object_writer.h"
 #include "segmentstore/tiering/snapshot_row.h"
+#include "server/migrate/object_copy.h"
 
 namespace millrace::migrate {
 
 namespace {
 
-constexpr std::size_t kCopyPieceBytes = 8 * 1024 * 1024;
 // An object ends with the segment that takes it to this size. Only the maximum size splits a segment.
 constexpr std::uint64_t kObjectBytes = 64 * 1024 * 1024;
 constexpr std::uint64_t kObjectBytesMax = storage::ObjectStorage::kMaxObjectBytes / 2;
@@ -81,14 +81,8 @@ private:
         MR_CO_TRY(const auto writer, co_await target_.create(copy));
         std::vector<Bytes> header{Bytes{tiering::encode_object_header({checked.kind, copy})}};
         MR_CO_TRY_VOID(co_await writer->append(std::move(header)));
-        while (writer->size() < checked.bytes) {
-            MR_CO_TRY(Bytes piece, co_await from.read(name, writer->size(), kCopyPieceBytes));
-            if (piece.empty()) co_return Error{ErrorCode::kCorrupt, "object " + name.to_string() + " has shrunk"};
-            std::vector<Bytes> pieces{std::move(piece)};
-            MR_CO_TRY_VOID(co_await writer->append(std::move(pieces)));
-        }
+        MR_CO_TRY_VOID(co_await finish_copy(from, name, checked.bytes, *writer));
         result_.written_bytes += checked.bytes;
-        MR_CO_TRY_VOID(co_await writer->finish());
         co_return id_of(copy);
     }
 

@@ -201,30 +201,6 @@ std::set<ObjectId> copies_of(const container::Snapshot& snapshot) {
     return ids;
 }
 
-// An owner stores only committed state, and its successor replays all of that. So the snapshot with the highest name is
-// the newest, whether or not an anchor named it, and no owner has removed an object that it needs.
-Task<Result<std::optional<container::Snapshot>>> read_newest_snapshot(storage::ObjectStorage& storage,
-                                                                      const std::vector<storage::ObjectName>& listed,
-                                                                      SalvagedContainer& into) {
-    std::optional<container::Snapshot> snapshot;
-    std::map<storage::ObjectName, Error> unusable;
-    for (auto name = listed.rbegin(); name != listed.rend() && !snapshot; ++name) {
-        if (generation_of(name->epoch) > into.generation) continue;
-        Result<std::optional<container::Snapshot>> read = co_await inspect::read_snapshot(storage, *name);
-        if (!read && (read.error().is(ErrorCode::kNotFound) || is_transient(read.error()))) co_return read.error();
-        if (!read) unusable.emplace(*name, read.error());
-        if (read) snapshot = std::move(*read);
-        if (snapshot) into.snapshot = *name;
-    }
-    for (const auto& [name, error] : unusable) {
-        const bool has_copy = snapshot && copies_of(*snapshot).contains(id_of(name));
-        if (!has_copy && !error.is(ErrorCode::kCorrupt)) co_return error;
-        note_finding(name.container, error.detail() + (has_copy ? kCopyIsIntact : ""), into);
-        if (!storage::is_refusal(error)) (has_copy ? into.has_bad_snapshot : into.is_damaged) = true;
-    }
-    co_return snapshot;
-}
-
 // A missing copy is no damage: a backup may have come between the two writes.
 Task<Result<void>> check_other_copy(storage::ObjectStorage& storage, const container::Snapshot& snapshot,
                                     SalvagedContainer& into) {
@@ -267,6 +243,30 @@ Task<Result<void>> find_missing_objects(storage::ObjectStorage& storage, Contain
 
 }  // namespace
 
+// An owner stores only committed state, and its successor replays all of that. So the snapshot with the highest name is
+// the newest, whether or not an anchor named it, and no owner has removed an object that it needs.
+Task<Result<std::optional<container::Snapshot>>> read_newest_snapshot(storage::ObjectStorage& storage,
+                                                                      const std::vector<storage::ObjectName>& listed,
+                                                                      SalvagedContainer& into) {
+    std::optional<container::Snapshot> snapshot;
+    std::map<storage::ObjectName, Error> unusable;
+    for (auto name = listed.rbegin(); name != listed.rend() && !snapshot; ++name) {
+        if (generation_of(name->epoch) > into.generation) continue;
+        Result<std::optional<container::Snapshot>> read = co_await inspect::read_snapshot(storage, *name);
+        if (!read && (read.error().is(ErrorCode::kNotFound) || is_transient(read.error()))) co_return read.error();
+        if (!read) unusable.emplace(*name, read.error());
+        if (read) snapshot = std::move(*read);
+        if (snapshot) into.snapshot = *name;
+    }
+    for (const auto& [name, error] : unusable) {
+        const bool has_copy = snapshot && copies_of(*snapshot).contains(id_of(name));
+        if (!has_copy && !error.is(ErrorCode::kCorrupt)) co_return error;
+        note_finding(name.container, error.detail() + (has_copy ? kCopyIsIntact : ""), into);
+        if (!storage::is_refusal(error)) (has_copy ? into.has_bad_snapshot : into.is_damaged) = true;
+    }
+    co_return snapshot;
+}
+
 void cut_to_storage(ContainerId id, container::Snapshot snapshot, const std::set<ObjectId>& missing,
                     SalvagedContainer& into, const EventEnds& event_ends, const KeptFrames& kept) {
     ContainerImage& image = into.image;
@@ -308,6 +308,7 @@ void cut_to_storage(ContainerId id, container::Snapshot snapshot, const std::set
         // On a full disk, a segment may begin to use a front that only the log has.
         const bool is_cut_front = is_topic && is_internal && segment.length < stored_length;
         if (damaged || is_cut_front) complete_ms = 0;
+        if (is_cut_front) into.lacks_old_data = true;
         if (!segment.name.starts_with(tables::kFilePrefix)) into.complete_ms = std::min(into.complete_ms, complete_ms);
         if (damaged && !is_internal) {
             into.findings.push_back({"segment " + segment.name, "objects are missing or damaged: of " +
@@ -351,6 +352,7 @@ void cut_to_storage(ContainerId id, container::Snapshot snapshot, const std::set
         image.segments.push_back(std::move(segment));
     }
     if (!tables_damaged && keep_tables(image.segments, incomplete)) return;
+    into.lacks_old_data = true;
     std::erase_if(image.segments, [&](const SnapshotSegment& segment) {
         if (!is_table_archive(segment.name)) return false;
         spare_objects(segment, into);

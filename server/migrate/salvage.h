@@ -29,6 +29,7 @@ struct SalvagedContainer {
     bool awaits_decisions = false;          // its open transactions have all their batches, so they may still commit
     std::set<container::SegmentKey> uncut;  // these segments keep their extents in missing and damaged objects
     bool has_bad_snapshot = false;          // even if its copy is intact
+    bool lacks_old_data = false;            // tables or cleaned records are lost, although they were tiered once
 
     // These fields are for sort_leftovers().
     Generation generation = 0;
@@ -45,6 +46,11 @@ struct SalvageOptions {
     bool cuts_all = false;      // cut every damaged segment to its longest run, and not only those that need it
     std::int64_t now_ms = 0;    // see offset_behind_gap()
 };
+
+// Uses `generation` of `into`, and notes the snapshot's name and any damage there. kNotFound: `listed` is out of date.
+Task<Result<std::optional<container::Snapshot>>> read_newest_snapshot(storage::ObjectStorage& storage,
+                                                                      const std::vector<storage::ObjectName>& listed,
+                                                                      SalvagedContainer& into);
 
 // Starts from the newest intact snapshot, replays the log, and cuts off the bytes that were never tiered.
 // finish_transactions() and OldLog::store_bytes() must complete the image before it is stored.

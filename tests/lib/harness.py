@@ -168,6 +168,14 @@ class Server:
     def thaw(self):
         self.process.send_signal(signal.SIGCONT)
 
+    def take_snapshot(self, path):
+        """Copies the data directory and its storage at one moment, as a snapshot of the file system does."""
+        self.freeze()
+        try:
+            shutil.copytree(self.directory, path)
+        finally:
+            self.thaw()
+
     def kill(self):
         self.process.kill()
         self.process.wait()

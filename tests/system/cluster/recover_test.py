@@ -4,14 +4,13 @@
 import glob
 import itertools
 import json
-import os
 import shutil
 
 from lib import tiers
 from lib.harness import run, wait_for
 from lib.loads import by_key, lines
 from lib.nodes import ClusterCase
-from lib.pages import commands_of, run_commands
+from lib.pages import blocks_of, run_commands
 
 TIER_SOON = ("--containers", "4", "--tiering-age-max-seconds", "1")
 
@@ -109,17 +108,15 @@ class RecoverTest(ClusterCase):
         self.written["s/scaled"] += lines(420, 440)
 
         # Now a backup, and then everything is lost: nodes, ZooKeeper and storage.
-        self.wait_until_tiered()
-        places = {"zookeeper": nodes.zookeeper, "storage": self.path("lost/storage"), "backup": self.path("backup")}
-        self.assertIn("s/everywhere", run_commands(commands_of("backup.md", "Back up a cluster"), places))
+        self.cli("backup", self.path("backup"), "--storage", nodes.storage)
         self.cli("write", "s/plain", stdin=b"after the backup\n")
         nodes.close()
         lost.close()
         shutil.rmtree(self.path("lost"))
         nodes = self.nodes = self.cluster(*TIER_SOON, count=2, name="third")
-        os.rename(self.path("backup"), self.path("third/storage"))
-        places = {"zookeeper": nodes.zookeeper, "storage": nodes.storage}
-        report = run_commands(commands_of("backup.md", "Recover a cluster"), places)
+        places = {"backup": self.path("backup"), "zookeeper": nodes.zookeeper, "storage": nodes.storage}
+        report = run_commands(blocks_of("backup.md", "Restore")[1], places)
+        self.assertIn("s/everywhere", report)
         self.assertNotIn("after the copy of the metadata", report)
         nodes.start()
         self.check_streams(440)

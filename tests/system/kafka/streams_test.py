@@ -145,10 +145,10 @@ class StreamsTest(KafkaCase):
         records = self.records()
         first = self.consume_in_group(500)
         places = {"data": server.directory, "backup": self.path("backup")}
-        self.assertIn("no damage", run_commands(commands_of("backup.md", "Copy with a pause"), places))
+        server.take_snapshot(places["backup"])
         self.produce(10)
         self.assertEqual(server.terminate(), 0)
-        restore = commands_of("backup.md", "Restore").splitlines()[:-1]
+        restore = commands_of("backup.md", "Restore a snapshot").splitlines()[:-1]
         self.assertIn("no damage", run_commands("\n".join(restore), places))
         server.start()
         self.assertEqual(self.check(values), records)

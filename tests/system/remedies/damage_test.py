@@ -12,7 +12,7 @@ from pathlib import Path
 from lib import tiers
 from lib.harness import PATIENCE_S, Server, bytes_below, store_plain, wait_for, with_enough_time
 from lib.loads import STREAM
-from lib.pages import commands_of, run_commands, words_of
+from lib.pages import words_of
 from lib.remedies import RemedyCase, health
 
 MIB = 1 << 20
@@ -39,8 +39,7 @@ class DamagedFilesTest(RemedyCase):
         self.cli("storage", "flush")
         (damaged,) = (path for path in self.objects(server, "data") if b"k0 0 " in path.read_bytes())
         self.cli("read", STREAM, "--group", "indexer", "--count", "1")
-        places = {"data": server.directory, "backup": self.path("backup")}
-        run_commands(commands_of("backup.md", "Copy with a pause"), places)
+        self.cli("backup", self.path("backup"), "--data-dir", server.directory)
         after_the_loss = self.time_after_all_events()
         newer = self.write()
 
@@ -56,7 +55,7 @@ class DamagedFilesTest(RemedyCase):
             self.assertEqual((verified.code, damaged.name.encode() in verified.out), (1, True), verified)
 
         damage()
-        damaged.write_bytes(Path(places["backup"], damaged.relative_to(server.directory)).read_bytes())
+        damaged.write_bytes(Path(self.path("backup"), *damaged.parts[-3:]).read_bytes())
         self.count()
 
         damage()

@@ -16,7 +16,7 @@ from lib.harness import store_plain, wait_for
 from lib.kafka import KAFKA_PORT, kcat
 from lib.loads import STREAM
 from lib.nodes import ClusterCase
-from lib.pages import commands_of, run_commands
+from lib.pages import blocks_of, commands_of, run_commands
 from lib.raw_calls import OK, Http2, field
 from lib.raw_frames import Connection, Ended, Refused
 from lib.remedies import RemedyCase
@@ -33,9 +33,8 @@ class RecoveryTest(RemedyCase, ClusterCase):
         return self.lost
 
     def back_up(self):
-        self.type("backup.md", "Back up a cluster", "millrace storage flush")
-        places = {"zookeeper": self.lost.zookeeper, "storage": self.storage, "backup": self.path("backup")}
-        run_commands(commands_of("backup.md", "Back up a cluster"), places)
+        places = {"storage": self.lost.storage, "backup": self.path("backup")}
+        run_commands(commands_of("backup.md", "Back up"), places, {"MILLRACE_CONTROLLER": self.controller})
 
     def stop(self):
         for number in self.lost.nodes:
@@ -78,8 +77,12 @@ class RecoveryTest(RemedyCase, ClusterCase):
         busy.kill()
         self.stop()
 
-        os.rename(self.path("backup"), self.storage)
-        self.recover()
+        nodes = self.nodes = self.cluster(*self.options, name="new", count=2, log="built-in", ensemble=lost.ensemble)
+        places = {"backup": self.path("backup"), "zookeeper": nodes.zookeeper, "storage": nodes.storage}
+        occupied = self.attempt("restore", places["backup"], "--zookeeper", lost.zookeeper, "--storage", nodes.storage)
+        self.refused(occupied, 1, "has a cluster already")
+        run_commands(blocks_of("backup.md", "Restore")[1], places)
+        self.controller = nodes.start().controllers
         self.write()
         self.count()
 

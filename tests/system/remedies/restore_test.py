@@ -21,11 +21,11 @@ class RestoreCase(RemedyCase):
         return run_commands(commands, {"data": data, "backup": backup})
 
     def back_up(self, server):
-        self.shell(commands_of("backup.md", "Copy with a pause"), server.directory, self.path("backup"))
+        server.take_snapshot(self.path("backup"))
 
     def restore(self, server, backup=None, verify_options=""):
         """Takes all steps but the last, which starts the server."""
-        *steps, start = commands_of("backup.md", "Restore").splitlines()
+        *steps, start = commands_of("backup.md", "Restore a snapshot").splitlines()
         self.assertTrue(start.startswith("millrace standalone"))
         commands = "\n".join(steps).replace("admin verify", f"admin verify {verify_options}")
         self.shell(commands, server.directory, backup or self.path("backup"))
@@ -119,10 +119,6 @@ class RestoreTest(RestoreCase):
         self.assertEqual(next_offset(), offsets[-1] + 1)
 
     def test_a_lost_disk_is_restored_at_another_address(self):
-        # The backup must have the objects, and not this link.
-        os.makedirs(self.path("data"))
-        os.makedirs(self.path("volume"))
-        os.symlink(self.path("volume"), self.path("data/storage"))
         server = self.server(*SMALL)
         self.begin(server.controller)
         self.cli("storage", "flush")
@@ -130,7 +126,6 @@ class RestoreTest(RestoreCase):
         self.back_up(server)
         server.kill()
         shutil.rmtree(server.directory)
-        shutil.rmtree(self.path("volume"))
 
         other = Server(self.path("other"), *SMALL, "--advertise", "localhost")
         self.addCleanup(other.close)

@@ -1,12 +1,34 @@
 # SPDX-License-Identifier: Apache-2.0
-"""docs/operate/backup.md and upgrade.md: their commands, run against a server under load."""
+"""`millrace backup` and `millrace restore` of a standalone server, by the commands of docs/operate/backup.md."""
 
+import os
 import shutil
+import subprocess
 import threading
-import unittest
+from pathlib import Path
 
-from lib.harness import SystemTest, run
+from lib import tiers
+from lib.harness import bytes_below, run, store_plain, wait_for
+from lib.loads import STREAM
 from lib.pages import commands_of, run_commands
+from lib.remedies import RemedyCase
+from lib.storage_servers import BUCKET, KEYS, Proxy, S3Server, isolate_from_aws
+
+SMALL = ("--containers", "2", "--journal-file-bytes", "4MiB")
+# Small tiering windows make many objects, and many files change during a backup.
+BUSY = ("--tiering-window-bytes", "64KiB", "--tiering-age-max-seconds", "1s")
+
+
+def setUpModule():
+    store_plain()
+
+
+def objects_in(directory):
+    return {path.relative_to(directory): path for path in Path(directory).glob("0*/*/*") if not path.suffix}
+
+
+def contents_of(directory):
+    return {path: path.read_bytes() for path in Path(directory).rglob("*") if path.is_file()}
 
 
 class Load(threading.Thread):
@@ -47,41 +69,223 @@ class Load(threading.Thread):
         self.join()
 
 
-@unittest.skipUnless(shutil.which("rsync"), "rsync is not installed")
-class BackupTest(SystemTest):
-    def shell(self, commands):
-        return run_commands(commands, {"data": self.path("data"), "backup": self.path("backup")})
+class BackupCase(RemedyCase):
+    def start(self, *options):
+        self.original = self.server(*SMALL, *options)
+        self.backup = self.path("backup")
+        self.source = ("--data-dir", self.original.directory)
+        return self.begin(self.original.controller)
 
-    def test_a_copy_of_a_running_server_is_whole(self):
-        # Small files and tiering windows make many files change during the copy.
-        server = self.server(
-            "--journal-file-bytes", "4MiB", "--tiering-window-bytes", "64KiB", "--tiering-age-max-seconds", "1s"
-        )
-        self.done(run("scope", "create", "s", controller=server.controller))
-        self.done(run("stream", "create", "s/t", "--segments", "4", controller=server.controller))
-        lines = [b"%d %s" % (number, b"x" * 100) for number in range(30_000)]
-        self.done(run("write", "s/t", "--key-field", "1", controller=server.controller, stdin=b"\n".join(lines)))
-        load = Load(server.controller)
+    def back_up(self, *options):
+        return self.json("backup", self.backup, *self.source, *options)
+
+    def restored(self, *options, name="restored", storage=()):
+        """Returns the events of a new server that is restored from the backup."""
+        self.cli("restore", self.backup, "--data-dir", self.path(name), *options, *storage)
+        server = self.server(*SMALL, *storage, name=name)
+        return self.done(run("read", STREAM, controller=server.controller)).out
+
+    def object_with(self, line, directory):
+        (path,) = (path for path in objects_in(directory).values() if line in path.read_bytes())
+        return path
+
+
+class BackupTest(BackupCase):
+    def test_a_restored_server_has_everything_from_before_the_backup(self):
+        first = self.start(*BUSY)
+        self.cli("stream", "create", "s/topic", "--partitions", "2")
+        self.write(stream="s/topic")
+        self.cli("table", "create", "s/table")
+        self.cli("table", "put", "s/table", "key", "value")
+        self.cli("schema", "register", "s/names", "-", stdin=b'"string"')
+        self.cli("read", STREAM, "--group", "g")
+        self.write(2000, size=1000)
+        places = {"storage": f"file:{self.original.directory}/storage", "backup": self.backup}
+        load = Load(self.controller)
         try:
-            # The second copy goes over the first, as on the next day.
-            for _ in range(2):
-                self.assertIn("no damage", self.shell(commands_of("backup.md", "Copy with a pause")))
+            said = run_commands(commands_of("backup.md", "Back up"), places, {"MILLRACE_CONTROLLER": self.controller})
         finally:
             load.stop()
-        self.done(run("write", "s/t", "--key", "late", controller=server.controller, stdin=b"after the backup\n"))
+        self.assertIn("backup 1 is complete and verified", said)
+        self.assertEqual([path for path in Path(self.backup).rglob("*") if path.stat().st_mode & 0o007], [])
+        self.cli("write", STREAM, stdin=b"after the backup\n")
+        self.original.kill()
+        shutil.rmtree(self.original.directory)
 
-        self.shell(commands_of("upgrade.md", "Upgrade a server").splitlines()[0])
-        self.assertEqual(server.wait(), 0)
-        restore = commands_of("backup.md", "Restore").splitlines()
-        self.assertTrue(restore.pop().startswith("millrace standalone"))
-        self.assertIn("no damage", self.shell("\n".join(restore)))
-        server.start()
-        self.assertEqual(
-            sorted(self.done(run("read", "s/t", controller=server.controller)).out.splitlines()), sorted(lines)
-        )
-        self.done(run("write", "s/t", "--key", "late", controller=server.controller, stdin=b"after the restore\n"))
-        self.assertEqual(server.terminate(), 0)
+        run_commands(commands_of("backup.md", "Restore"), {"data": self.original.directory, "backup": self.backup})
+        self.original.start()
+        self.write()
+        self.count()
+        self.count("s/topic")
+        self.expect(self.cli("read", STREAM, "--group", "g"), self.acknowledged[STREAM][len(first) :])
+        self.assertEqual(self.cli("table", "get", "s/table", "key"), b"value\n")
+        self.assertEqual(self.cli("schema", "show", "s/names"), b'"string"\n')
+        self.refused(self.attempt("backup", self.backup, *self.source), 1, "before a restore")
+
+
+@tiers.second
+class LaterBackupTest(BackupCase):
+    def test_it_copies_only_what_is_new_and_keep_removes_the_rest(self):
+        self.start()
+        old = self.acknowledged[STREAM][:] + self.write(2000, size=1000)
+        first = self.back_up()
+        self.assertGreater(first["copied_bytes"], 2_000_000)
+        # Each flush makes new snapshots.
+        self.assertLess(self.back_up()["copied_bytes"], 5000)
+        self.write()
+        self.assertLess(self.back_up()["copied_bytes"], 50_000)
+        self.expect(self.restored("--number", "1", name="older"), old)
+
+        self.cli("stream", "truncate", STREAM, "--at", "tail")
+        self.cli("storage", "erase")
+        newest = self.write()
+        self.assertEqual(self.back_up("--keep", "2")["removed_backups"], 2)
+        self.assertEqual([one["number"] for one in self.json("restore", self.backup, "--list")], [3, 4])
+        self.cli("restore", self.backup, "--dry-run", "--number", "3")
+        self.refused(self.attempt("restore", self.backup, "--dry-run", "--number", "2"), 1, "--list")
+        Path(self.backup, "meta/backups/4").write_bytes(b"damaged")
+        self.refused(self.attempt("backup", self.backup, *self.source, "--keep", "3"), 1, "has removed nothing")
+        self.cli("restore", self.backup, "--dry-run", "--number", "3")
+        self.back_up("--keep", "1")
+        self.assertLess(bytes_below(self.backup), 100_000)
+        self.expect(self.restored(), newest)
+
+    def test_damage_is_found_and_replaced_or_named(self):
+        first = self.start()
+        self.back_up()
+        later = self.write()
+        self.back_up()
+        damaged = self.object_with(first[0], self.backup)
+        intact = damaged.read_bytes()
+        for harm in (lambda: damaged.write_bytes(intact.replace(first[0], first[0].upper())), damaged.unlink):
+            harm()
+            self.refused(self.attempt("restore", self.backup, "--dry-run"), 1, "is damaged", damaged.name)
+            self.back_up()
+            self.assertEqual(damaged.read_bytes(), intact)
+
+        damaged.write_bytes(intact.replace(first[0], first[0].upper()))
+        Path(self.backup, "STORAGE").unlink()
+        restore = ("restore", self.backup, "--data-dir", self.path("restored"))
+        self.refused(self.attempt(*restore), 1, "--allow-damage")
+        self.assertIn(damaged.name.encode(), self.cli(*restore, "--allow-damage"))
+        self.assertTrue(self.object_with(later[0], self.path("restored/storage")))
+
+    def test_damage_in_the_storage_fails_the_backup(self):
+        first = self.start()
+        self.cli("storage", "flush")
+        damaged = self.object_with(first[0], self.path("data/storage"))
+        damaged.write_bytes(damaged.read_bytes().replace(first[0], first[0].upper()))
+        self.refused(self.attempt("backup", self.backup, *self.source), 1, damaged.name, "storage verify")
+        self.refused(self.attempt("restore", self.backup, "--list"), 1, "no finished backup")
+
+    def test_a_server_that_was_rolled_back_spoils_no_backup(self):
+        self.start()
+        self.back_up()
+        self.original.take_snapshot(self.path("snapshot"))
+        self.original.kill()
+        self.original.start()
+        self.write()
+        self.back_up()
+        wanted = self.acknowledged[STREAM][:]
+        self.original.kill()
+        shutil.rmtree(self.original.directory)
+        os.rename(self.path("snapshot"), self.original.directory)
+        self.original.start()
+        self.write()
+        self.refused(self.attempt("backup", self.backup, *self.source), 1, "rolled back")
+        self.expect(self.restored(), wanted)
+
+    def test_wrong_places_are_refused_and_stay_as_they_are(self):
+        self.start()
+        self.back_up()
+        other = self.server(*SMALL, name="other")
+        self.done(run("storage", "flush", controller=other.controller))
+        other.terminate()
+        documents = Path(self.path("documents"))
+        documents.mkdir()
+        (documents / "letter").write_text("Dear reader")
+        watched = (other.directory, documents, self.backup)
+        before = [contents_of(directory) for directory in watched]
+        new = self.path("new")
+        for code, words, *command in (
+            (1, "belongs to the server", "backup", new, "--data-dir", other.directory),
+            (1, "no place for backups", "backup", f"{other.directory}/storage", *self.source),
+            (1, "'letter'", "backup", documents, *self.source),
+            (2, "s3://BUCKET", "backup", "s3:/bucket", *self.source),
+            (2, "--storage", "backup", new),
+            (1, "not empty", "restore", self.backup, *self.source),
+            (1, "not empty", "restore", self.backup, "--data-dir", other.directory, "--storage", f"file:{new}"),
+            (1, "not empty", "restore", self.backup, "--data-dir", new, "--storage", f"file:{other.directory}/storage"),
+            (1, "not empty", "restore", self.backup, "--data-dir", new, "--storage", f"file:{self.backup}"),
+            (1, "'letter'", "restore", self.backup, "--data-dir", new, "--storage", f"file:{documents}"),
+            (1, "'letter'", "restore", self.backup, "--data-dir", documents),
+            (1, "no finished backup", "restore", f"{other.directory}/storage", "--data-dir", new),
+        ):
+            with self.subTest(command):
+                self.refused(self.attempt(*command), code, words)
+                self.assertFalse(os.path.exists(new))
+        self.assertEqual([contents_of(directory) for directory in watched], before)
+        self.count()
+
+    def kill_at(self, directory, objects, *command):
+        """Returns whether the command was still running when the directory had this many objects."""
+        process = self.spawn(*command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        wait_for(lambda: len(objects_in(directory)) >= objects or process.poll() is not None, "objects", pause_s=0.001)
+        process.kill()
+        return process.wait() != 0
+
+    def test_killed_commands_spoil_nothing_and_go_on(self):
+        first = self.start(*BUSY)
+        present = self.back_up()["objects"]
+        for _ in range(12):
+            self.write(500, size=1000)
+            self.cli("storage", "flush")
+        self.assertTrue(self.kill_at(self.backup, present + 4, "backup", self.backup, *self.source, "--keep", "1"))
+        self.expect(self.restored(name="older"), first)
+        second = self.back_up()
+        self.assertEqual(second["number"], 2)
+
+        storage = self.path("restored/storage")
+        for objects in (2, second["objects"]):
+            self.assertTrue(self.kill_at(storage, objects, "restore", self.backup, "--data-dir", self.path("restored")))
+            ports = [f"--{name}-port=0" for name in ("controller", "segmentstore", "http")]
+            shutil.copytree(self.path("restored"), self.path(f"half{objects}"))
+            self.refused(self.attempt("standalone", "--data-dir", self.path(f"half{objects}"), *SMALL, *ports), 1)
+        self.expect(self.restored(), self.acknowledged[STREAM])
+        self.assertEqual(list(Path(storage).glob("meta/restores/*")), [])
+
+
+@tiers.night
+class S3Test(BackupCase):
+    def test_from_s3_to_s3_and_back(self):
+        isolate_from_aws()
+        s3 = S3Server("swift", self.directory)
+        self.addCleanup(s3.close)
+        proxy = Proxy(s3.wait_until_ready().port)
+        self.addCleanup(proxy.close)
+        os.environ.update(KEYS, AWS_ENDPOINT_URL=proxy.url)
+        source = ("--storage", f"s3://{BUCKET}/source")
+        self.start(*source)
+        self.source, self.backup = source, f"s3://{BUCKET}/backup"
+        self.back_up()
+
+        def requests(method, folder):
+            return [line.split()[1] for line in proxy.seen if line.startswith(f"{method} /{BUCKET}/{folder}")]
+
+        # An object that the server removes during the copy costs one more attempt, and not the backup.
+        self.write()
+        self.cli("storage", "flush")
+        uploaded = requests("PUT", "backup/0")
+        extents = self.json("admin", "extents", self.original.directory, "s/t/0.#epoch.0", *source)
+        newest = extents[-1]["in"].removeprefix("object ")
+        proxy.add_fault("reply", f"HEAD /source/{newest}", times=2, status=404)
+        self.back_up()
+        self.assertEqual(proxy.faults[0]["times"], 0)
+        added = requests("PUT", "backup/0")[len(uploaded) :]
+        self.assertTrue(added)
+        self.assertEqual(set(added) & set(uploaded), set())
+        self.expect(self.restored(storage=("--storage", f"s3://{BUCKET}/restored")), self.acknowledged[STREAM])
 
 
 if __name__ == "__main__":
-    unittest.main()
+    tiers.main()

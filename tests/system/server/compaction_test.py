@@ -6,12 +6,10 @@ Each window stands for five minutes. COMPACTION_WINDOWS sets their number; scrip
 
 import json
 import os
-import shutil
 import unittest
 import uuid
 
 from lib.harness import SystemTest, bytes_below, run, store_plain, wait_for
-from lib.pages import commands_of, run_commands
 from lib.raw_frames import NONE, Connection, event
 
 WINDOWS = int(os.environ.get("COMPACTION_WINDOWS", "40"))
@@ -67,12 +65,9 @@ class CompactionTest(SystemTest):
                 server.start()
             if window % 20 == 0:
                 self.done(run("admin", "verify", server.directory))
-        if shutil.which("rsync"):
-            places = {"data": server.directory, "backup": self.path("backup")}
-            self.assertIn(
-                "no damage",
-                run_commands(commands_of("backup.md", "Copy with a pause"), places),
-            )
+        self.done(run("backup", self.path("backup"), "--data-dir", server.directory, controller=server.controller))
+        self.done(run("restore", self.path("backup"), "--data-dir", self.path("restored")))
+        self.done(run("admin", "verify", self.path("restored")))
 
         live = 200_008 + WINDOWS * (10 * len(event(reading(SENSORS[0], 0))) + 10 * len(event(b"once")))
         storage = f"{server.directory}/storage/00000000"

@@ -1,0 +1,165 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/commands/backup_command.h"
+
+#include <memory>
+#include <utility>
+
+#include <CLI/CLI.hpp>
+#include <nlohmann/json.hpp>
+
+#include "cli/controller_call.h"
+#include "cli/render/admin_table.h"
+#include "cli/render/text_table.h"
+#include "cli/settings_options.h"
+#include "client/control/controller_client.h"
+#include "common/base/text.h"
+#include "segmentstore/storage/open/open_storage.h"
+#include "server/frontend/json_text.h"
+#include "server/migrate/backup.h"
+#include "server/node/cluster_operator.h"
+#include "server/os/secret_files.h"
+
+namespace millrace::cli {
+namespace {
+
+constexpr std::chrono::seconds kProgressEvery{3};
+constexpr std::chrono::hours kFlushLimit{1};
+
+struct BackupArguments {
+    std::string storage;
+    std::string directory;
+    migrate::BackupRequest request;
+};
+
+nlohmann::ordered_json backup_as_json(const migrate::Manifest& backup) {
+    return {{"number", backup.number},
+            {"time_ms", backup.metadata.taken_ms},
+            {"objects", backup.objects.size()},
+            {"bytes", backup.bytes()}};
+}
+
+std::string size_text(std::uint64_t bytes) { return rounded_size(static_cast<double>(bytes)); }
+
+Task<Result<migrate::BackupResult>> take_backup(Runtime runtime, client::ControllerClient& controllers,
+                                                const CommandLine& line, std::string place,
+                                                migrate::BackupRequest request) {
+    MonotonicTime quiet_until;
+    server::ClusterOperator remote{
+        runtime.clock,
+        [&](std::string method, std::string body) { return controllers.call(std::move(method), std::move(body)); },
+        [&](const std::string& reasons) {
+            if (runtime.clock.now() >= quiet_until) remark(line, "waiting: " + reasons);
+        }};
+    request.flush = [&]() -> Task<Result<void>> {
+        quiet_until = runtime.clock.now() + kProgressEvery;
+        remark(line, "flushing the servers");
+        MR_CO_TRY_VOID(co_await remote.flush(Deadline::after(runtime.clock, kFlushLimit)));
+        co_return ok();
+    };
+    request.progress = progress_printer(runtime, line);
+    MR_CO_TRY(const auto source, co_await storage::open_storage(runtime, std::move(place)));
+    co_return co_await migrate::back_up(runtime, *source, std::move(request));
+}
+
+int run_backup(const CommandLine& line, const BackupArguments& arguments) {
+    const std::string place =
+        arguments.directory.empty() ? arguments.storage : "file:" + arguments.directory + "/storage";
+    if (place.empty()) return fail_usage(line, {ErrorCode::kInvalidArgument, "--storage or --data-dir is required"});
+    server::secrets::close_new_files_to_others();
+    Result<migrate::BackupResult> result = Error{ErrorCode::kCancelled, "interrupted"};
+    const auto begun =
+        with_controllers(line, [&](Runtime runtime, client::ControllerClient& controllers) -> Task<void> {
+            result = co_await take_backup(runtime, controllers, line, place, arguments.request);
+        });
+    if (!begun || !result) return fail(line, begun ? result.error() : begun.error());
+    if (line.json()) {
+        auto json = backup_as_json(result->manifest);
+        json.update({{"copied_bytes", result->copied_bytes}, {"removed_backups", result->removed_backups}});
+        return print_line(line, server::json_text(json, 2)) ? kDone : kFailed;
+    }
+    print_backup(line, result->manifest, "is complete and verified");
+    const std::size_t removed = result->removed_backups;
+    return report_done(line, "copied " + size_text(result->copied_bytes) +
+                                 (removed > 0 ? ", and removed " + counted(removed, "older backup") : ""));
+}
+
+}  // namespace
+
+void add_backups_argument(CLI::App& command, std::string& place) {
+    // A mistyped address must not become the name of a directory.
+    const auto check = [](const std::string& text) -> std::string {
+        const bool is_path = !text.empty() && text.find(':') >= text.find('/');
+        return is_path || storage::check_place(text) ? "" : "it should be a directory or s3://BUCKET/PREFIX";
+    };
+    command.add_option("PLACE", place, "The place of the backups: a directory or s3://BUCKET/PREFIX")
+        ->required()
+        ->transform(with_home)
+        ->check(check);
+}
+
+migrate::CopyProgress progress_printer(Runtime runtime, const CommandLine& line) {
+    return [&line, &clock = runtime.clock, due = runtime.clock.now()](std::size_t done, std::size_t objects) mutable {
+        if (clock.now() < due) return;
+        due = clock.now() + kProgressEvery;
+        remark(line, with_commas(done) + " of " + counted_with_commas(objects, "object"));
+    };
+}
+
+void print_backup(const CommandLine& line, const migrate::Manifest& backup, const std::string& state) {
+    print_line(line, line.json()
+                         ? server::json_text(backup_as_json(backup), 2)
+                         : "backup " + std::to_string(backup.number) + " " + state + ": " + size_text(backup.bytes()) +
+                               " in " + counted_with_commas(backup.objects.size(), "object"));
+}
+
+Task<Result<void>> print_backups(Runtime runtime, const CommandLine& line, std::string place) {
+    MR_CO_TRY(const auto backups, co_await migrate::open_backups(runtime, std::move(place)));
+    MR_CO_TRY(const std::vector<std::uint64_t> numbers, co_await migrate::list_manifests(*backups));
+    auto json = nlohmann::ordered_json::array();
+    std::vector<std::vector<std::string>> rows{{"NUMBER", "TIME", "OBJECTS", "SIZE"}};
+    Result<void> all_read = ok();
+    for (const std::uint64_t number : numbers) {
+        const Result<migrate::Manifest> backup = co_await migrate::load_manifest(*backups, number);
+        if (!backup) {
+            all_read = backup.error();
+            continue;
+        }
+        json.push_back(backup_as_json(*backup));
+        rows.push_back({std::to_string(number), time_text(static_cast<std::uint64_t>(backup->metadata.taken_ms)),
+                        with_commas(backup->objects.size()), size_text(backup->bytes())});
+    }
+    print_line(line, line.json() ? server::json_text(json, 2) : format_table(rows));
+    co_return all_read;
+}
+
+void add_backup_command(CLI::App& root, CommandLine& line) {
+    const auto arguments = std::make_shared<BackupArguments>();
+    CLI::App* command = root.add_subcommand("backup", "Back up a running server or cluster");
+    add_backups_argument(*command, arguments->request.backups);
+    command
+        ->add_option("--storage", arguments->storage, "The servers' long-term storage: file:DIR or s3://BUCKET/PREFIX")
+        ->envname("MILLRACE_STORAGE")
+        ->transform(with_home)
+        ->type_name("PLACE");
+    command
+        ->add_option("--data-dir", arguments->directory,
+                     "Instead, a standalone server's directory that has its storage")
+        ->transform(with_home)
+        ->type_name("DIR");
+    command->add_option("--keep", arguments->request.keep, "Afterwards, remove all but the newest N backups")
+        ->check(CLI::Range(1, 1000000000))
+        ->type_name("N");
+    add_client_options(*command, line);
+    command->footer(
+        "The backup has everything that was acknowledged before the command began, but no users and no keys. The "
+        "command\n"
+        "flushes the servers, copies the objects that PLACE lacks, and reads the whole backup back. It needs an\n"
+        "administrator, and must be able to read the storage. docs/operate/backup.md has the details.\n"
+        "Examples:\n"
+        "  millrace backup /backup/millrace --data-dir /var/lib/millrace\n"
+        "  millrace backup s3://backups/millrace --storage file:/mnt/millrace --keep 7");
+    command->callback(
+        [&line, arguments] { line.action = [&line, arguments] { return run_backup(line, *arguments); }; });
+}
+
+}  // namespace millrace::cli
