@@ -51,13 +51,17 @@ RUN apt-get install -y --no-install-recommends libcli11-dev libyaml-dev nlohmann
     && for name in libcli11-dev libyaml-dev nlohmann-json3-dev; do cp /usr/share/doc/$name/copyright $LICENCES/$name.txt || exit; done \
     && cp /usr/share/common-licenses/Apache-2.0 $LICENCES/../LICENSE
 
-FROM ${BASE} AS build
+# scripts/compose.sh compiles in a container of this stage, because only a volume keeps a cache without BuildKit.
+FROM ${BASE} AS toolchain
 # binutils has strip.
 RUN apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends binutils
 ARG EXECUTABLE=
 WORKDIR /src
 COPY scripts/packages.sh scripts/install-build.sh scripts/
 RUN [ -n "$EXECUTABLE" ] || scripts/install-build.sh
+
+FROM toolchain AS build
+ARG EXECUTABLE=
 COPY . .
 RUN { [ -n "$EXECUTABLE" ] || { cmake --preset release -DMILLRACE_OPTIMIZE_ALL=ON \
     && CCACHE_DISABLE=1 scripts/build.sh release millrace; }; } \

@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # A cluster on one machine: ZooKeeper and three nodes, with TLS and users. compose.bookkeeper.yml adds Apache's bookies.
-#   docker compose -f docker/compose.yml up -d        # or docker-compose, from version 1.29
+#   scripts/compose.sh up                             # takes the executable of the quick start
+#   docker compose -f docker/compose.yml up -d        # compiles one; or docker-compose, from version 1.29
 # docs/operate/docker.md explains the variables. None begins with MILLRACE_, because millrace refuses unknown ones.
 
 x-image: &image
@@ -183,7 +184,7 @@ services:
     entrypoint:
       - sh
       - -c
-      - '[ "$$CLUSTER_SECURITY" = off ] || export MILLRACE_PROFILE=/secrets/admin.profile; exec millrace "$$@"'
+      - &as-admin '[ "$$CLUSTER_SECURITY" = off ] || export MILLRACE_PROFILE=/secrets/admin.profile; exec millrace "$$@"'
       - millrace
     # The nodes advertise addresses of the host.
     network_mode: host
@@ -195,6 +196,20 @@ services:
       # For 'millrace user' and 'millrace secrets'.
       MILLRACE_SECRETS_DIR: /secrets
     volumes: ["secrets:/secrets"]
+
+  # Unlike cli, it reaches the storage: docker compose run --rm -T --volume DIRECTORY:/backup backup /backup
+  backup:
+    <<: *image
+    profiles: [cli]
+    entrypoint: [sh, -c, *as-admin, millrace, backup]
+    dns: 127.0.0.1
+    dns_search: .
+    environment:
+      MILLRACE_CONTROLLER: "node1:${NODE1_CONTROLLER_PORT:-9090},node2:${NODE2_CONTROLLER_PORT:-9091},\
+        node3:${NODE3_CONTROLLER_PORT:-9092}"
+      MILLRACE_STORAGE: file:/storage
+      CLUSTER_SECURITY: ${CLUSTER_SECURITY:-on}
+    volumes: ["storage:/storage:ro", "secrets:/secrets:ro"]
 
   # Prometheus and Grafana: docker compose -f docker/compose.yml --profile monitoring up -d
   monitoring-setup:
