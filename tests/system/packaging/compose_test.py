@@ -9,6 +9,7 @@ import functools
 import json
 import os
 import platform
+import re
 import shlex
 import shutil
 import subprocess
@@ -137,6 +138,75 @@ class ComposeTest(SystemTest):
                 self.assertTrue(succeeds(*words[:3], *volumes), line)
         self.up(services=4)
         self.assertEqual(sorted(self.millrace("read", "a/b").splitlines()), before)
+
+    def type(self, commands: str, **variables: str) -> str:
+        """Runs a page's lines in the root of the clone, with this test's project, image and home directory."""
+        command = shlex.join(compose_command())
+        commands = commands.replace("docker compose", command).replace("millrace-cluster", self.project)
+        commands = commands.replace("~/", f"{self.directory}/")
+        environment = {**os.environ, **self.variables, "COMPOSE_PROJECT_NAME": self.project, **variables}
+        environment |= {"COMPOSE_COMMAND": command, "MILLRACE": self.path("millrace")}
+        if not Path(environment["MILLRACE"]).exists():
+            shutil.copy(MILLRACE, environment["MILLRACE"])
+        done = subprocess.run(
+            ["bash", "-e", "-o", "pipefail", "-c", commands],
+            cwd=self.context,
+            env=environment,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+        )
+        self.assertEqual(done.returncode, 0, f"{done.stdout[-3000:]}{done.stderr[-3000:]}")
+        return done.stdout
+
+    def test_backup_and_restore(self) -> None:
+        self.back_up_and_restore("compose.yml")
+
+    def test_backup_and_restore_with_s3(self) -> None:
+        self.files += ["-f", "docker/compose.s3.yml"]
+        self.addCleanup(succeeds, "docker", "image", "rm", "--no-prune", f"{self.project}-s3")
+        self.back_up_and_restore("compose.yml:compose.s3.yml")
+
+    def back_up_and_restore(self, files: str) -> None:
+        lines = [f"key{number % 100} {number}" for number in range(1000)]
+        self.type("scripts/compose.sh up", COMPOSE_FILE=files)
+        self.millrace("scope", "create", "a")
+        self.millrace("stream", "create", "a/b", "--segments", "16")
+        self.write(lines)
+        self.type("cd docker\n" + commands_of("docker.md", "Back up"), COMPOSE_FILE=files)
+        self.write(["after the backup"])
+        self.type("cd docker\n" + commands_of("docker.md", "Restore"), COMPOSE_FILE=files)
+        self.assertEqual(by_key(self.millrace("read", "a/b").splitlines()), by_key(lines))
+
+    def test_a_second_build_from_source_has_the_first_ones_cache(self) -> None:
+        """A script that counts its runs in the compiler's cache stands for the build."""
+        self.context = Path(self.directory) if self.context != ROOT else self.context_with_executable()
+        (self.context / "scripts/install-build.sh").write_text("#!/bin/sh\nln -s /bin/true /usr/bin/cmake\n")
+        (self.context / "scripts/build.sh").write_text(
+            '#!/bin/sh\nmkdir -p "$CCACHE_DIR" build/release/bin && echo run >>"$CCACHE_DIR/runs"\n'
+            'cp millrace build/release/bin && echo "build $(wc -l <"$CCACHE_DIR/runs")"\n'
+        )
+        volume = re.sub(r"\W", "-", f"{self.project}-toolchain-{self.variables['CLUSTER_BASE']}")
+        self.addCleanup(succeeds, "docker", "volume", "rm", volume)
+        self.addCleanup(succeeds, "docker", "image", "rm", "--no-prune", f"{self.project}-toolchain")
+        self.assertIn("\nbuild 1\n", self.type("scripts/compose.sh up --source 2>&1"))
+        self.assertIn("\nbuild 2\n", self.type("scripts/compose.sh upgrade --source 2>&1"))
+
+    def test_a_week(self) -> None:
+        self.require(bool(shutil.which("jq")), "jq is not installed")
+        days = "".join(re.findall(r"^```sh\n(.*?)^```$", (ROOT / "docs/week.md").read_text(), re.MULTILINE | re.DOTALL))
+        upgrade = "../scripts/compose.sh upgrade\n"
+        self.assertIn(upgrade, days)
+        # Another section makes the executable a newer version.
+        newer = 'objcopy --add-section .newer=.env "$MILLRACE"\n'
+        ids = "docker compose ps -q node1 node2 node3 | sed 's/^/container /'\n"
+        said = self.type(days.replace(upgrade, newer + ids + upgrade + ids))
+        self.assertEqual(len(set(re.findall(r"^container \w{64}$", said, re.MULTILINE))), 6, "three new containers")
+        self.assertEqual(said.count("no changes\n"), 2, said)
+        self.assertRegex(said, r"(?m)^acme +\S+ +5000 ")
+        self.assertIn("acme oops\n10000\n", said)
+        self.assertIn("\nall 20000 orders\n", said)
+        self.assertIn("\nbilling goes on\n", said)
 
     def test_apaches_bookies(self) -> None:
         self.files += ["-f", "docker/compose.bookkeeper.yml"]
