@@ -138,6 +138,21 @@ Error refused(std::string_view what, int status) {
                                            std::to_string(status) + "); try again. Its log has the cause"};
 }
 
+Result<void> update_result(const StreamName& stream, const pb::UpdateStreamStatus& reply, const char* if_sealed,
+                           std::string if_refused) {
+    switch (reply.status()) {
+        case pb::UpdateStreamStatus::SUCCESS:
+            return ok();
+        case pb::UpdateStreamStatus::STREAM_NOT_FOUND:
+        case pb::UpdateStreamStatus::SCOPE_NOT_FOUND:
+            return no_such_stream(stream);
+        case pb::UpdateStreamStatus::STREAM_SEALED:
+            return Error{ErrorCode::kSealed, "stream " + stream.to_string() + " is sealed; " + if_sealed};
+        default:
+            return Error{ErrorCode::kFailedPrecondition, std::move(if_refused)};
+    }
+}
+
 }  // namespace
 
 std::string serialized_config(const StreamConfig& config) {
@@ -323,21 +338,10 @@ Task<Result<TopicState>> ControllerClient::topic_state(StreamName stream, CallTi
 }
 
 Task<Result<void>> ControllerClient::change_configuration(StreamName stream, ConfigChange edit) {
-    const auto judge = [&](const pb::UpdateStreamStatus& reply) -> Result<void> {
-        switch (reply.status()) {
-            case pb::UpdateStreamStatus::SUCCESS:
-                return ok();
-            case pb::UpdateStreamStatus::STREAM_NOT_FOUND:
-            case pb::UpdateStreamStatus::SCOPE_NOT_FOUND:
-                return no_such_stream(stream);
-            case pb::UpdateStreamStatus::STREAM_SEALED:
-                return Error{ErrorCode::kSealed,
-                             "stream " + stream.to_string() + " is sealed; its configuration stays as it is"};
-            default:
-                return Error{ErrorCode::kFailedPrecondition,
+    const auto judge = [&](const pb::UpdateStreamStatus& reply) {
+        return update_result(stream, reply, "its configuration stays as it is",
                              "the configuration of stream " + stream.to_string() +
-                                 " cannot be changed now: another change is in progress"};
-        }
+                                 " cannot be changed now: another change is in progress");
     };
     // A refusal is worth another attempt only if another update has come first.
     constexpr int kAttempts = 64;
@@ -365,22 +369,11 @@ Task<Result<void>> ControllerClient::truncate(StreamName stream, std::map<Segmen
     *request.mutable_streaminfo() = info_of(stream);
     for (const auto& [segment, offset] : cut) (*request.mutable_cut())[segment.value] = offset;
     co_return co_await change<pb::UpdateStreamStatus>(
-        stream, "truncateStream", std::move(request), [&](const pb::UpdateStreamStatus& reply) -> Result<void> {
-            switch (reply.status()) {
-                case pb::UpdateStreamStatus::SUCCESS:
-                    return ok();
-                case pb::UpdateStreamStatus::STREAM_NOT_FOUND:
-                case pb::UpdateStreamStatus::SCOPE_NOT_FOUND:
-                    return no_such_stream(stream);
-                case pb::UpdateStreamStatus::STREAM_SEALED:
-                    return Error{ErrorCode::kSealed,
-                                 "stream " + stream.to_string() + " is sealed; it cannot be truncated"};
-                default:
-                    return Error{ErrorCode::kFailedPrecondition,
+        stream, "truncateStream", std::move(request), [&](const pb::UpdateStreamStatus& reply) {
+            return update_result(stream, reply, "it cannot be truncated",
                                  "stream " + stream.to_string() +
                                      " cannot be truncated there: the position is before its head, beyond its end or "
-                                     "invalid, or another truncation is in progress"};
-            }
+                                     "invalid, or another truncation is in progress");
         });
 }
 

@@ -7,6 +7,7 @@
 #include "common/base/crc32c.h"
 #include "common/base/crc32c_pieces.h"
 #include "common/base/error_reasons.h"
+#include "segmentstore/state/shelf_format.h"
 #include "segmentstore/state/topic_codec.h"
 
 namespace millrace::container {
@@ -21,18 +22,6 @@ std::uint32_t operation_checksum(ByteView head) {
 }
 
 constexpr std::size_t kRunBytes = 32;
-
-void encode_object_id(ObjectId id, LittleEndianWriter& out) {
-    out.u64(id.epoch.number());
-    out.u64(id.sequence);
-}
-
-ObjectId decode_object_id(LittleEndianReader& in) {
-    ObjectId id;
-    id.epoch = OwnerEpoch{in.u64()};
-    id.sequence = in.u64();
-    return id;
-}
 
 void encode_merge(const MergeSegment& merge, LittleEndianWriter& out) {
     out.u64(merge.target.number());
@@ -94,8 +83,8 @@ OperationType type_of_stored(std::uint8_t type) {
 
 // Each later form of a window has the fields of the earlier ones.
 void encode_window(const WindowTiered& tiered, std::uint8_t type, LittleEndianWriter& out) {
-    encode_object_id(tiered.object, out);
-    if (type >= kSplitWindowType) encode_object_id(tiered.side_object, out);
+    write_object_id(tiered.object, out);
+    if (type >= kSplitWindowType) write_object_id(tiered.side_object, out);
     if (type >= kCompressedWindowType) out.u8(tiered.tried_compression ? 1 : 0);
     out.u64(tiered.cursor.index.number());
     out.u64(tiered.cursor.lsn.number());
@@ -121,8 +110,8 @@ Result<WindowTiered> decode_window(std::uint8_t type, LittleEndianReader& in) {
         return value == 1;
     };
     WindowTiered tiered;
-    tiered.object = decode_object_id(in);
-    if (has_side) tiered.side_object = decode_object_id(in);
+    tiered.object = read_object_id(in);
+    if (has_side) tiered.side_object = read_object_id(in);
     if (has_side && (tiered.object == ObjectId{} || (!has_packed && tiered.side_object == ObjectId{}))) in.fail();
     tiered.tried_compression = has_packed && flag();
     tiered.cursor.index = log::Index{in.u64()};
@@ -189,7 +178,7 @@ std::uint32_t encode_operation_head(const Operation& operation, std::size_t data
         out.bytes(set->attribute.bytes);
         out.i64(set->value);
     } else if (const auto* planned = std::get_if<ObjectPlanned>(&operation.what)) {
-        encode_object_id(planned->object, out);
+        write_object_id(planned->object, out);
         if (!planned->aside) out.u8(planned->snapshot ? 1 : 0);
     } else if (const auto* merge = std::get_if<MergeSegment>(&operation.what)) {
         encode_merge(*merge, out);
@@ -295,7 +284,7 @@ Result<DecodedOperation> decode_operation(ByteView bytes) {
         }
         case OperationType::kObjectPlanned: {
             ObjectPlanned planned;
-            planned.object = decode_object_id(in);
+            planned.object = read_object_id(in);
             planned.aside = header.type == kPlannedAsideType;
             const std::uint8_t snapshot = planned.aside ? 0 : in.u8();
             if (snapshot > 1) return operation_corrupt("an object of unknown kind is planned");

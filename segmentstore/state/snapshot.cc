@@ -7,6 +7,7 @@
 #include "common/base/binary.h"
 #include "common/base/error_reasons.h"
 #include "segmentstore/state/index_page.h"
+#include "segmentstore/state/shelf_format.h"
 
 namespace millrace::container {
 
@@ -29,11 +30,6 @@ constexpr unsigned kHasSavedBytes = 4;
 
 Error snapshot_corrupt(std::string what) { return {ErrorCode::kCorrupt, std::move(what)}; }
 
-void put_object(ObjectId id, LittleEndianWriter& out) {
-    out.u64(id.epoch.number());
-    out.u64(id.sequence);
-}
-
 // Accepts only 0 or 1, because Millrace writes no other value.
 bool take_bool(LittleEndianReader& in) {
     const std::uint8_t value = in.u8();
@@ -41,16 +37,9 @@ bool take_bool(LittleEndianReader& in) {
     return value == 1;
 }
 
-ObjectId take_object(LittleEndianReader& in) {
-    ObjectId id;
-    id.epoch = OwnerEpoch{in.u64()};
-    id.sequence = in.u64();
-    return id;
-}
-
 ObjectTable::Object take_listed_object(LittleEndianReader& in, std::uint32_t version) {
     ObjectTable::Object object;
-    object.id = take_object(in);
+    object.id = read_object_id(in);
     object.snapshot = take_bool(in);
     object.written = take_bool(in);
     object.live_extents = in.u64();
@@ -71,7 +60,7 @@ ObjectTable::Object take_listed_object(LittleEndianReader& in, std::uint32_t ver
 }
 
 void put_past_run(const PastRun& run, LittleEndianWriter& out) {
-    put_object(run.object, out);
+    write_object_id(run.object, out);
     out.u64(run.position);
     out.u64(run.attributes);
     out.u64(run.block_bytes);
@@ -83,7 +72,7 @@ void put_past_run(const PastRun& run, LittleEndianWriter& out) {
 }
 
 PastRun take_past_run(LittleEndianReader& in) {
-    return {take_object(in), in.u64(), in.u64(), in.u64(), in.u32(), in.u32(), in.u32(), in.i64(), in.i64()};
+    return {read_object_id(in), in.u64(), in.u64(), in.u64(), in.u32(), in.u32(), in.u32(), in.i64(), in.i64()};
 }
 
 Result<void> take_snapshot_parts(LittleEndianReader& in, std::span<const std::uint8_t> known,
@@ -136,7 +125,7 @@ Result<void> take_snapshot_row(LittleEndianReader& in, std::uint32_t version, Sn
     } else {
         segment.extents.resize(extents);
         for (TieredExtent& extent : segment.extents) {
-            extent = {take_object(in), in.i64(), in.u64(), in.u32(), in.u32()};
+            extent = {read_object_id(in), in.i64(), in.u64(), in.u32(), in.u32()};
         }
     }
     for (std::size_t e = 0; e < segment.extents.size(); ++e) {
@@ -174,11 +163,11 @@ Bytes encode_anchor(const Anchor& anchor) {
     LittleEndianWriter out{bytes};
     const bool has_copy = anchor.copy != ObjectId{};
     out.u8(has_copy ? kAnchorVersionWithCopy : kAnchorVersion);
-    put_object(anchor.snapshot, out);
+    write_object_id(anchor.snapshot, out);
     out.u64(anchor.lsn.number());
     out.u64(anchor.body_bytes);
     out.u32(anchor.body_crc);
-    if (has_copy) put_object(anchor.copy, out);
+    if (has_copy) write_object_id(anchor.copy, out);
     return Bytes{std::move(bytes)};
 }
 
@@ -186,11 +175,11 @@ Result<Anchor> decode_anchor(ByteView bytes) {
     LittleEndianReader in{bytes};
     const std::uint8_t version = in.u8();
     Anchor anchor;
-    anchor.snapshot = take_object(in);
+    anchor.snapshot = read_object_id(in);
     anchor.lsn = Lsn{in.u64()};
     anchor.body_bytes = in.u64();
     anchor.body_crc = in.u32();
-    if (version == kAnchorVersionWithCopy) anchor.copy = take_object(in);
+    if (version == kAnchorVersionWithCopy) anchor.copy = read_object_id(in);
     if (!in.failed() && version > kAnchorVersionWithCopy) {
         return Error{ErrorCode::kUnsupported, std::string{kNewerVersionWrote} + "the anchor of this log"};
     }
@@ -261,7 +250,7 @@ void encode_snapshot_parts(const std::vector<SnapshotPart>& parts, ByteBuffer& b
 
 void encode_snapshot_object(const ObjectTable::Object& object, ByteBuffer& bytes) {
     LittleEndianWriter out{bytes};
-    put_object(object.id, out);
+    write_object_id(object.id, out);
     out.u8(object.snapshot ? 1 : 0);
     out.u8(object.written ? 1 : 0);
     out.u64(object.live_extents);

@@ -16,7 +16,6 @@
 #include <string_view>
 
 #include "server/os/cgroups.h"
-#include "server/os/files.h"
 
 namespace millrace {
 
@@ -32,12 +31,6 @@ std::vector<std::pair<std::string, std::string>> environment_variables() {
 }
 
 namespace {
-
-// Reads a kernel file, whose size is not known in advance. Empty on failure.
-std::string kernel_file(const std::string& path) {
-    auto contents = read_small_file(path);
-    return contents ? std::move(*contents) : std::string{};
-}
 
 std::optional<double> count_descriptors(const std::string& directory, std::optional<double> most) {
     DIR* opened = ::opendir(directory.c_str());
@@ -59,7 +52,7 @@ telemetry::ProcessSample sample_process(const std::string& proc) {
     if (::getrlimit(RLIMIT_NOFILE, &limit) == 0) sample.descriptors_max = static_cast<double>(limit.rlim_cur);
     sample.open_descriptors = count_descriptors(proc + "/self/fd", sample.descriptors_max);
     // The second field is a name in parentheses that may contain anything, so search for the last ')'.
-    const std::string stat = kernel_file(proc + "/self/stat");
+    const std::string stat = cgroups::contents_of(proc + "/self/stat");
     const std::size_t name_end = stat.rfind(')');
     if (name_end == std::string::npos || stat.size() <= name_end + 4) return sample;
     std::vector<double> fields(3);  // indexed from 1; the first three fields are not parsed
@@ -73,7 +66,7 @@ telemetry::ProcessSample sample_process(const std::string& proc) {
     sample.virtual_bytes = field(23);
     sample.resident_bytes = field(24) * static_cast<double>(::sysconf(_SC_PAGESIZE));
     // Field 22 is the process's start time, in ticks since boot.
-    const std::string boot = kernel_file(proc + "/stat");
+    const std::string boot = cgroups::contents_of(proc + "/stat");
     if (const std::size_t line = boot.find("\nbtime "); line != std::string::npos) {
         sample.start_time_seconds = std::strtod(boot.c_str() + line + 7, nullptr) + field(22) / ticks;
     }
