@@ -44,7 +44,7 @@ public:
     virtual Task<Result<void>> write_at(std::uint64_t offset, ByteView bytes) = 0;
     // fdatasync: all completed writes, and the size, are durable.
     virtual Task<Result<void>> sync() = 0;
-    // write_at, then sync, as one step on the disk's thread.
+    // write_at, then sync, as one step.
     virtual Task<Result<void>> write_and_sync(std::uint64_t offset, ByteView bytes) = 0;
     // Like write_and_sync(), but blocks the calling thread. Use it when the thread is otherwise idle and the disk is
     // fast: it saves two thread switches, about half the time of a short sync.

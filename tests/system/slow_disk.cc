@@ -2,8 +2,11 @@
 //
 // Loaded ahead of the C library (LD_PRELOAD), this makes writes to files below $SLOW_BELOW take as long as a disk of
 // $SLOW_BYTES_PER_SECOND would, all of them together: a long-term storage that works but does not keep up.
-// While the file $SLOW_SYNCS_WHILE exists, each sync of those files takes half a second longer.
+// While the file $SLOW_SYNCS_WHILE exists, each sync of those files takes half a second longer. An asynchronous
+// write counts as a sync, and blocks its caller, as it does on a frozen file system.
 #include <dlfcn.h>
+#include <linux/aio_abi.h>
+#include <sys/syscall.h>
 #include <sys/types.h>
 #include <unistd.h>
 
@@ -52,14 +55,25 @@ ssize_t slow_write(const char* name, int fd, const void* bytes, size_t count, of
     return write(fd, bytes, count, offset);
 }
 
+void delay_sync(int fd) {
+    if (syncs_while != nullptr && access(syncs_while, F_OK) == 0 && concerns(fd)) {
+        std::this_thread::sleep_for(std::chrono::milliseconds{500});
+    }
+}
+
 }  // namespace
 
 extern "C" int fdatasync(int fd) {
     const auto sync = reinterpret_cast<int (*)(int)>(dlsym(RTLD_NEXT, "fdatasync"));
-    if (syncs_while != nullptr && access(syncs_while, F_OK) == 0 && concerns(fd)) {
-        std::this_thread::sleep_for(std::chrono::milliseconds{500});
-    }
+    delay_sync(fd);
     return sync(fd);
+}
+// The C library declares this function with a variable number of arguments.
+extern "C" long slow_syscall(long, long, long, long, long, long, long) asm("syscall");
+long slow_syscall(long number, long a, long b, long c, long d, long e, long f) {
+    static const auto real = reinterpret_cast<decltype(&slow_syscall)>(dlsym(RTLD_NEXT, "syscall"));
+    if (number == SYS_io_submit) delay_sync(static_cast<int>((*reinterpret_cast<iocb**>(c))->aio_fildes));
+    return real(number, a, b, c, d, e, f);
 }
 extern "C" ssize_t pwrite(int fd, const void* bytes, size_t count, off_t offset) {
     return slow_write("pwrite", fd, bytes, count, offset);

@@ -2,9 +2,10 @@
 #
 # runtime/asio: the seams on Boost.Asio and the kernel; the one place that names sockets, files and threads.
 millrace_library(runtime_asio
-  SOURCES asio_clock.cc asio_network.cc asio_runtime.cc commit_priority.cc kernel_disk.cc loop_group.cc reactor.cc
-    thread_pool.cc
+  SOURCES asio_clock.cc asio_network.cc asio_runtime.cc commit_priority.cc kernel_disk.cc loop_group.cc
+    loop_writes.cc reactor.cc standby.cc thread_pool.cc
   USES runtime base)
 millrace_test(runtime_asio
   SOURCES asio_network_test.cc asio_runtime_test.cc commit_priority_test.cc kernel_disk_test.cc loop_group_test.cc
+    standby_test.cc
   USES runtime_asio SANITIZER thread)

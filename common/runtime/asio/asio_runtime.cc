@@ -21,6 +21,7 @@
 #include "common/runtime/asio/asio_network.h"
 #include "common/runtime/asio/commit_priority.h"
 #include "common/runtime/asio/kernel_disk.h"
+#include "common/runtime/asio/loop_writes.h"
 #include "common/runtime/asio/reactor.h"
 #include "common/runtime/asio/thread_pool.h"
 
@@ -44,12 +45,13 @@ struct AsioRuntime::Parts {
         : io{std::in_place, 1},
           work{io->get_executor()},
           clock{AsioClock::make(poll_sparingly(*io))},
+          loop_writes{*io},
           blocking_pool{"mr-blocking", options.blocking_threads},
           disk_pool{"mr-disk", options.disk_threads},
           remote_disk_pool{"mr-remote-disk", options.remote_disk_threads},
           resolver_pool{"mr-resolver", kResolverThreads},
-          disk{make_kernel_disk(disk_pool, commit_priority, DiskRank::kGoesFirst)},
-          remote_disk{make_kernel_disk(remote_disk_pool, commit_priority, DiskRank::kGivesWay)},
+          disk{make_kernel_disk(disk_pool, loop_writes, commit_priority, DiskRank::kGoesFirst)},
+          remote_disk{make_kernel_disk(remote_disk_pool, loop_writes, commit_priority, DiskRank::kGivesWay)},
           network{make_asio_network(*io, *clock, resolver_pool)},
           random{options.seed ? *options.seed : seed_from_kernel()} {}
 
@@ -57,6 +59,7 @@ struct AsioRuntime::Parts {
         io->stop();
         if (thread.joinable()) thread.join();
         // Finish blocking calls first, because they write into the frames of waiting coroutines.
+        loop_writes.close();
         blocking_pool.close();
         disk_pool.close();
         remote_disk_pool.close();
@@ -80,6 +83,7 @@ struct AsioRuntime::Parts {
     boost::asio::executor_work_guard<boost::asio::io_context::executor_type> work;
     std::unique_ptr<AsioClock> clock;
     CommitPriority commit_priority;
+    LoopWrites loop_writes;
     ThreadPool blocking_pool;
     ThreadPool disk_pool;
     ThreadPool remote_disk_pool;

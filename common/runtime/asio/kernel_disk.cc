@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Thread rule: functions that take an OpenFile or a path are blocking and run on the pool. They share only the
-// descriptor, one atomic and the CommitPriority with other threads.
+// descriptor, some atomics and the CommitPriority with other threads.
 #include "common/runtime/asio/kernel_disk.h"
 
 #include <fcntl.h>
@@ -15,6 +15,7 @@
 #include <charconv>
 #include <cstdio>
 #include <filesystem>
+#include <optional>
 #include <string_view>
 #include <system_error>
 #include <utility>
@@ -25,12 +26,16 @@
 #include <boost/asio/use_awaitable.hpp>
 
 #include "common/runtime/asio/commit_priority.h"
+#include "common/runtime/asio/loop_writes.h"
 #include "common/runtime/blocking_pool.h"
+#include "common/runtime/executor.h"
 
 namespace millrace {
 
 namespace {
 
+// The loop would spend longer on pinning the pages of a larger write than on a switch to a thread.
+constexpr std::size_t kAsyncBytesMax = 512 * 1024;
 constexpr std::size_t kZeroBlockBytes = 1024 * 1024;
 // This array lives in .bss and is never written, so reading it costs no memory.
 alignas(kDirectAlignment) std::byte zero_block[kZeroBlockBytes];
@@ -126,6 +131,9 @@ struct OpenFile {
     const std::uint64_t device;  // 0 without direct I/O
     const bool direct_asked;
     std::atomic<bool> direct;
+    // Counts the completed changes, and those that a sync has covered. The file may have had one before it was opened.
+    std::atomic<std::uint64_t> changes{1};
+    std::atomic<std::uint64_t> synced_changes{0};
 };
 
 // Some file systems grant O_DIRECT at open and refuse it (EINVAL) at first use.
@@ -178,6 +186,7 @@ Result<void> write_fully(OpenFile& file, std::uint64_t offset, ByteView bytes) {
             }
             return disk_error_at(errno, "write", file.path, offset).with_unknown_fate();
         }
+        ++file.changes;
         auto advance = static_cast<std::size_t>(count);
         // After a short direct write, resume at a block boundary.
         if (advance < bytes.size() && file.direct.load()) advance = align_down(advance);
@@ -189,10 +198,12 @@ Result<void> write_fully(OpenFile& file, std::uint64_t offset, ByteView bytes) {
     return ok();
 }
 
-Result<void> sync_data(const OpenFile& file) {
+Result<void> sync_data(OpenFile& file) {
+    const std::uint64_t changes = file.changes;
     if (uninterrupted([&] { return ::fdatasync(file.fd()); }) != 0) {
         return disk_error(errno, "sync", file.path).with_unknown_fate();
     }
+    file.synced_changes = changes;
     return ok();
 }
 
@@ -210,10 +221,11 @@ Result<std::size_t> read_bytes(OpenFile& file, std::uint64_t offset, MutableByte
                           [&file](std::uint64_t at, MutableByteView piece) { return read_fully(file, at, piece); });
 }
 
-Result<void> set_length(const OpenFile& file, std::uint64_t length) {
+Result<void> set_length(OpenFile& file, std::uint64_t length) {
     if (uninterrupted([&] { return ::ftruncate(file.fd(), static_cast<off_t>(length)); }) != 0) {
         return disk_error(errno, "truncate", file.path).with_unknown_fate();
     }
+    ++file.changes;
     return ok();
 }
 
@@ -257,8 +269,9 @@ Result<void> allocate_space(OpenFile& file, std::uint64_t length) {
 
 class KernelFile final : public File {
 public:
-    KernelFile(BlockingPool& pool, std::shared_ptr<OpenFile> file, CommitPriority& priority, DiskRank rank)
-        : pool_{pool}, file_{std::move(file)} {
+    KernelFile(BlockingPool& pool, LoopWrites& loop, std::shared_ptr<OpenFile> file, CommitPriority& priority,
+               DiskRank rank)
+        : pool_{pool}, loop_{loop}, file_{std::move(file)} {
         if (file_->device != 0) (rank == DiskRank::kGoesFirst ? goes_first_ : gives_way_) = &priority;
     }
 
@@ -278,13 +291,23 @@ public:
     }
     Task<Result<void>> write_and_sync(std::uint64_t offset, ByteView bytes) override {
         check_direct_arguments(*file_, offset, bytes.data(), bytes.size());
-        return on_disk_thread(pool_, [file = file_, offset, bytes, priority = goes_first_] {
-            return commit_bytes(*file, offset, bytes, priority);
-        });
+        // An asynchronous write syncs only its own bytes. If an earlier change is not durable yet, such as a journal's
+        // witness, the commit needs fdatasync.
+        const bool is_async = takes_async_ && direct() && bytes.size() <= kAsyncBytesMax &&
+                              file_->synced_changes == file_->changes && loop_.is_on_loop();
+        return is_async ? commit_async(offset, bytes) : commit_on_thread(offset, bytes);
     }
     Task<Result<void>> write_and_sync_here(std::uint64_t offset, ByteView bytes) override {
         check_direct_arguments(*file_, offset, bytes.data(), bytes.size());
-        co_return commit_bytes(*file_, offset, bytes, goes_first_);
+        std::optional<Result<void>> committed;
+        if (loop_.is_on_loop()) {
+            co_await suspend([&](UniqueFunction<void()> resume) {
+                loop_.call([&, file = file_,
+                            priority = goes_first_] { committed = commit_bytes(*file, offset, bytes, priority); },
+                           std::move(resume));
+            });
+        }
+        co_return committed ? std::move(*committed) : co_await commit_on_thread(offset, bytes);
     }
     Task<Result<void>> zero_fill(std::uint64_t length) override {
         check_direct_arguments(*file_, 0, nullptr, length);
@@ -295,7 +318,11 @@ public:
     }
     Task<Result<void>> allocate(std::uint64_t length) override {
         check_direct_arguments(*file_, 0, nullptr, length);
-        return on_disk_thread(pool_, [file = file_, length] { return allocate_space(*file, length); });
+        return on_disk_thread(pool_, [file = file_, length] {
+            Result<void> allocated = allocate_space(*file, length);
+            ++file->changes;
+            return allocated;
+        });
     }
     Task<Result<std::uint64_t>> size() override {
         return on_disk_thread(pool_, [file = file_]() -> Result<std::uint64_t> {
@@ -308,8 +335,40 @@ public:
     const std::string& path() const override { return file_->path; }
 
 private:
+    Task<Result<void>> commit_on_thread(std::uint64_t offset, ByteView bytes) {
+        return on_disk_thread(pool_, [file = file_, offset, bytes, priority = goes_first_] {
+            return commit_bytes(*file, offset, bytes, priority);
+        });
+    }
+
+    Task<Result<void>> commit_async(std::uint64_t offset, ByteView bytes) {
+        const auto began = std::chrono::steady_clock::now();
+        std::int64_t result = 0;
+        co_await suspend([&](UniqueFunction<void()> resume) {
+            loop_.write_durably(file_->fd(), offset, bytes,
+                                [&result, file = file_, resume = std::move(resume)](std::int64_t outcome) mutable {
+                                    result = outcome;
+                                    resume();
+                                });
+        });
+        if (std::cmp_equal(result, bytes.size())) {
+            if (goes_first_ != nullptr)
+                goes_first_->note_commit(file_->device, bytes.size(), began, std::chrono::steady_clock::now());
+            co_return ok();
+        }
+        if (result == -EOPNOTSUPP || result == -EINVAL) {
+            takes_async_ = false;
+        } else if (result < 0 && result != -EAGAIN) {
+            co_return disk_error_at(static_cast<int>(-result), "write", file_->path, offset).with_unknown_fate();
+        }
+        // The kernel has declined all or part of the write, which says nothing against the disk.
+        co_return co_await commit_on_thread(offset, bytes);
+    }
+
     BlockingPool& pool_;
+    LoopWrites& loop_;
     const std::shared_ptr<OpenFile> file_;
+    std::atomic<bool> takes_async_{true};
     CommitPriority* goes_first_ = nullptr;
     CommitPriority* gives_way_ = nullptr;
 };
@@ -449,14 +508,14 @@ Result<std::unique_ptr<DirectoryLock>> take_lock(const std::string& directory) {
 
 class KernelDisk final : public Disk {
 public:
-    KernelDisk(BlockingPool& pool, CommitPriority& priority, DiskRank rank)
-        : pool_{pool}, priority_{priority}, rank_{rank} {}
+    KernelDisk(BlockingPool& pool, LoopWrites& loop, CommitPriority& priority, DiskRank rank)
+        : pool_{pool}, loop_{loop}, priority_{priority}, rank_{rank} {}
 
     Task<Result<std::unique_ptr<File>>> open(std::string path, OpenOptions options) override {
         using Opened = Result<std::unique_ptr<File>>;
         return on_disk_thread(pool_, [this, path = std::move(path), options]() mutable -> Opened {
             MR_TRY(auto file, open_file(std::move(path), options));
-            return std::unique_ptr<File>{std::make_unique<KernelFile>(pool_, std::move(file), priority_, rank_)};
+            return std::unique_ptr<File>{std::make_unique<KernelFile>(pool_, loop_, std::move(file), priority_, rank_)};
         });
     }
     Task<Result<std::vector<std::string>>> list(std::string directory) override {
@@ -496,14 +555,15 @@ public:
 
 private:
     BlockingPool& pool_;
+    LoopWrites& loop_;
     CommitPriority& priority_;
     const DiskRank rank_;
 };
 
 }  // namespace
 
-std::unique_ptr<Disk> make_kernel_disk(BlockingPool& pool, CommitPriority& priority, DiskRank rank) {
-    return std::make_unique<KernelDisk>(pool, priority, rank);
+std::unique_ptr<Disk> make_kernel_disk(BlockingPool& pool, LoopWrites& loop, CommitPriority& priority, DiskRank rank) {
+    return std::make_unique<KernelDisk>(pool, loop, priority, rank);
 }
 
 }  // namespace millrace

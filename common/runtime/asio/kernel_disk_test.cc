@@ -1,7 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Tests real files in a temporary directory.
+#include "common/runtime/asio/kernel_disk.h"
+
+#include <linux/magic.h>
 #include <sys/stat.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include <cstring>
@@ -11,9 +15,14 @@
 #include <string>
 
 #include <gtest/gtest.h>
+#include <boost/asio/io_context.hpp>
+#include <boost/asio/steady_timer.hpp>
 
 #include "common/runtime/asio/asio_runtime.h"
+#include "common/runtime/asio/commit_priority.h"
+#include "common/runtime/asio/loop_writes.h"
 #include "common/runtime/asio/testing/block_on.h"
+#include "common/runtime/blocking_pool.h"
 #include "common/runtime/gate.h"
 
 namespace millrace {
@@ -66,6 +75,54 @@ TEST_F(KernelDiskTest, ReadsBackWhatWasWritten) {
     EXPECT_EQ(*run([&] { return file->read_at(11, into.mutable_view()); }), 0u);
     EXPECT_TRUE(run([&] { return file->truncate(4); }).ok());
     EXPECT_EQ(contents(path("f")), "hell");
+}
+
+// An asynchronous write would leave the earlier one in the disk's cache, and a crash would tear a journal there.
+TEST_F(KernelDiskTest, ACommitNeedsAThreadOnlyAfterAnUnsyncedWrite) {
+    struct statfs file_system{};
+    ASSERT_EQ(::statfs(root_.c_str(), &file_system), 0);
+    if (file_system.f_type != EXT4_SUPER_MAGIC) GTEST_SKIP() << "other file systems decline more writes";
+    struct CountingPool final : BlockingPool {
+        void submit(UniqueFunction<void()> work) override {
+            ++jobs;
+            work();
+        }
+        int jobs = 0;
+    } pool;
+    boost::asio::io_context io{1};
+    const auto busy = boost::asio::make_work_guard(io);
+    const boost::asio::steady_timer starts_reactor{io};
+    LoopWrites loop{io};
+    CommitPriority priority;
+    const auto disk = make_kernel_disk(pool, loop, priority, DiskRank::kGoesFirst);
+    constexpr std::size_t kFileBytes = 30 * kDirectAlignment;
+    std::string expected(kFileBytes, 0);
+    int without_thread = 0;
+    spawn(io.get_executor(), [&]() -> Task<void> {
+        const auto file = (co_await disk->open(path("f"), {OpenMode::kCreateNew, true})).value();
+        EXPECT_TRUE((co_await file->zero_fill(kFileBytes)).ok());
+        AlignedBuffer block{kDirectAlignment};
+        std::size_t writes = 0;
+        const auto jobs_of = [&](auto write) -> Task<int> {
+            const std::size_t offset = writes++ * block.size() % kFileBytes;
+            std::memset(block.data(), static_cast<int>(writes), block.size());
+            expected.replace(offset, block.size(), as_text(block.view()));
+            pool.jobs = 0;
+            EXPECT_TRUE((co_await ((*file).*write)(offset, block.view())).ok());
+            co_return pool.jobs;
+        };
+        // After it was displaced in io_submit, the loop uses threads for a while.
+        while (without_thread < 10 && writes < 30'000) {
+            without_thread += co_await jobs_of(&File::write_and_sync) == 0 ? 1 : 0;
+            co_await jobs_of(&File::write_at);
+            const int jobs = co_await jobs_of(&File::write_and_sync);
+            EXPECT_EQ(jobs, 1);
+        }
+        io.stop();
+    });
+    io.run();
+    EXPECT_EQ(without_thread, 10);
+    EXPECT_TRUE(contents(path("f")) == expected);
 }
 
 TEST_F(KernelDiskTest, DirectFilesWriteAndReadAligned) {

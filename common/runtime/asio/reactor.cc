@@ -2,6 +2,7 @@
 #include "common/runtime/asio/reactor.h"
 
 #include <chrono>
+#include <utility>
 
 #include <boost/asio/detail/epoll_reactor.hpp>
 #include <boost/asio/io_context.hpp>
@@ -11,6 +12,7 @@ namespace millrace {
 namespace {
 
 using boost::asio::detail::epoll_reactor;
+using boost::asio::detail::reactor_op;
 
 class SparingReactor final : public epoll_reactor {
 public:
@@ -30,11 +32,32 @@ private:
     std::chrono::steady_clock::time_point next_poll_;
 };
 
+// An operation that never completes. The reactor destroys it when the loop ends.
+struct EdgeWatch final : reactor_op {
+    explicit EdgeWatch(UniqueFunction<void()> call) : reactor_op{{}, &attempt, &finish}, signalled{std::move(call)} {}
+
+    static status attempt(reactor_op* self) {
+        static_cast<EdgeWatch*>(self)->signalled();
+        return not_done;
+    }
+    static void finish(void*, boost::asio::detail::operation* self, const boost::system::error_code&, std::size_t) {
+        delete static_cast<EdgeWatch*>(self);
+    }
+
+    UniqueFunction<void()> signalled;
+};
+
 }  // namespace
 
 boost::asio::io_context& poll_sparingly(boost::asio::io_context& io) {
     boost::asio::add_service<epoll_reactor>(io, new SparingReactor{io});
     return io;
+}
+
+bool on_each_edge(boost::asio::io_context& io, int eventfd, UniqueFunction<void()> signalled) {
+    epoll_reactor::per_descriptor_data state = nullptr;
+    return boost::asio::use_service<epoll_reactor>(io).register_internal_descriptor(
+               epoll_reactor::read_op, eventfd, state, new EdgeWatch{std::move(signalled)}) == 0;
 }
 
 }  // namespace millrace

@@ -4,6 +4,8 @@
 // reactor.cc, and no other file, uses its namespace `detail`.
 #pragma once
 
+#include "common/base/unique_function.h"
+
 namespace boost::asio {
 class io_context;
 }
@@ -14,5 +16,9 @@ namespace millrace {
 // call, the loop first finishes those, unless its last poll is too long ago. Returns `io`.
 // REQUIRES: `io` has had no socket or timer yet.
 boost::asio::io_context& poll_sparingly(boost::asio::io_context& io);
+
+// Calls `signalled` on the loop after each write to this eventfd, which nobody needs to read. It must not run other
+// handlers. Returns false if the kernel watches no more descriptors.
+bool on_each_edge(boost::asio::io_context& io, int eventfd, UniqueFunction<void()> signalled);
 
 }  // namespace millrace

@@ -531,6 +531,38 @@ class FailingDiskTest(FaultTest):
         subprocess.run(["umount", "-l", path], check=True)
         wait_for(lambda: self.mount(image, path).returncode == 0, "the disk is mounted again")
 
+    def test_a_frozen_file_system_delays_only_the_writers(self):
+        _, path = self.disk("disk")
+        store = self.store(*KEPT, directory=os.path.join(path, "data"))
+        store.start()
+        connection, others = self.connect(store), self.connect(store)
+        connection.create(SEGMENTS[0])
+        connection.set_up(SEGMENTS[0], WRITER)
+        acknowledged = []
+        is_over = threading.Event()
+
+        # The commits of a lone writer start on the event loop.
+        def write():
+            while not is_over.is_set():
+                connection.append(WRITER, len(acknowledged) + 1, b"x")
+                acknowledged.append(True)
+
+        writer = threading.Thread(target=write)
+        writer.start()
+        self.addCleanup(writer.join)
+        self.addCleanup(is_over.set)
+        for _ in range(3):
+            wanted = len(acknowledged) + 100
+            wait_for(lambda wanted=wanted: len(acknowledged) >= wanted, "acknowledgements")
+            subprocess.run(["fsfreeze", "--freeze", path], check=True)
+            try:
+                frozen_at = len(acknowledged)
+                for _ in range(20):
+                    self.assertEqual(others.read_all(SEGMENTS[0], len(event(b"x"))), event(b"x"))
+                self.assertLessEqual(len(acknowledged), frozen_at + 1)
+            finally:
+                subprocess.run(["fsfreeze", "--unfreeze", path], check=True)
+
     def test_under_the_journal(self):
         image, path = self.disk("disk")
         store = self.store(*KEPT, directory=os.path.join(path, "data"))
