@@ -9,10 +9,10 @@ if(EXISTS /etc/debian_version AND EXISTS /usr/bin/python3)
   set(Python3_EXECUTABLE /usr/bin/python3)
 endif()
 
-# Tests preload these into a server to slow its disk or shift its wall clock. That fails in sanitizer builds, whose
-# runtime must load first.
+# Tests preload these into a server to slow its disk, shift its wall clock or count its system calls. That fails in
+# sanitizer builds, whose runtime must load first.
 if(NOT MILLRACE_SANITIZER)
-  foreach(source slow_disk.cc shifted_clock.cc)
+  foreach(source slow_disk.cc shifted_clock.cc counted_calls.cc)
     get_filename_component(name ${source} NAME_WE)
     add_library(millrace_${name} MODULE ${source})
     set_target_properties(millrace_${name} PROPERTIES UNITY_BUILD OFF)
@@ -20,6 +20,7 @@ if(NOT MILLRACE_SANITIZER)
     add_dependencies(millrace_system_tests millrace_${name})
   endforeach()
   set(preloaded ";SLOW_DISK=$<TARGET_FILE:millrace_slow_disk>;SHIFTED_CLOCK=$<TARGET_FILE:millrace_shifted_clock>")
+  string(APPEND preloaded ";COUNTED_CALLS=$<TARGET_FILE:millrace_counted_calls>")
 endif()
 
 add_executable(millrace_format_peer format_peer.cc)
@@ -218,6 +219,7 @@ target_link_libraries(millrace_state_worker PRIVATE millrace_client)
 add_dependencies(millrace_tests millrace_state_worker)
 millrace_system_test(cluster_state cluster/state_test.py)
 millrace_system_test(built_in_bookies cluster/built_in_bookies_test.py)
+millrace_system_test(system_calls cluster/system_calls_test.py)
 millrace_system_test(cluster SPLIT cluster/cluster_test.py)
 millrace_system_test(copies SPLIT cluster/copies_test.py)
 millrace_system_test(first_cluster cluster/first_cluster_test.py)

@@ -45,7 +45,7 @@ class TourTest(SystemTest):
             MILLRACE_CONTROLLER=f"{self.host}:9090",
         )
         environment.pop("MILLRACE", None)
-        for name in ("BUILD_DIRECTORY", "SLOW_DISK", "SHIFTED_CLOCK"):
+        for name in ("BUILD_DIRECTORY", "SLOW_DISK", "SHIFTED_CLOCK", "COUNTED_CALLS"):
             environment.pop(name, None)
         with open(self.path("tour.sh"), "w", encoding="utf-8") as file:
             # Whatever fails, no server stays behind.
