@@ -8,6 +8,7 @@
 
 #include <google/protobuf/io/coded_stream.h>
 
+#include "common/base/utf8.h"
 #include "common/base/varint.h"
 #include "common/schema/protobuf_values.h"
 
@@ -38,7 +39,7 @@ bool survey(const gpb::Descriptor& type, std::string_view bytes, Walk& walk) {
         if (field == nullptr) field = type.file()->pool()->FindExtensionByNumber(&type, number);
         if (field == nullptr || wire != 2) continue;
         // The library would write this fault to stderr.
-        if (std::string scratch; field->type() == FieldInfo::TYPE_STRING && !append_string(scratch, inner)) {
+        if (field->type() == FieldInfo::TYPE_STRING && !is_utf8(inner)) {
             return walk.fail("a string is not UTF-8") || walk.in_field(field->name());
         }
         if (field->message_type() && !walk.descend([&] { return survey(*field->message_type(), inner, walk); })) {
@@ -279,13 +280,18 @@ private:
                     append_integer(out_, MR_GET(EnumValue));
                 }
                 break;
-            case FieldInfo::CPPTYPE_STRING:
+            case FieldInfo::CPPTYPE_STRING: {
+                std::string scratch;
+                const std::string& text = index < 0
+                                              ? access.GetStringReference(message, field, &scratch)
+                                              : access.GetRepeatedStringReference(message, field, index, &scratch);
                 if (field->type() == FieldInfo::TYPE_BYTES) {
-                    append_base64(out_, MR_GET(String));
-                } else if (!append_string(out_, MR_GET(String))) {
+                    append_base64(out_, text);
+                } else if (!append_string(out_, text)) {
                     return walk_.fail("a string is not UTF-8");
                 }
                 break;
+            }
             case FieldInfo::CPPTYPE_MESSAGE:
                 return walk_.descend([&] { return print(MR_GET(Message)); });
         }
