@@ -29,7 +29,7 @@ millrace_list(SECOND program.
   schema_fuzz table_segments telemetry tls topic_sessions)
 # Cheaper tests of the same features stay in the first tier.
 millrace_list(SECOND system.
-  access controller_trouble debian_scripts first_cluster provider registry schema_tools small_reads typed_input
+  access apply controller_trouble debian_scripts first_cluster provider registry schema_tools small_reads typed_input
   user_command)
 
 # At night, because continuous integration lacks the time.
