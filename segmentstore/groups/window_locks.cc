@@ -157,6 +157,10 @@ std::vector<QueueRange> Window::lock(const Slots& slots, std::uint64_t holder, T
             ranges.push_back({slot->offset, slot->offset + 1, mark});
     }
     for (const QueueRange& range : ranges) change({range, now + length_of(range.mark)});
+    // Near their limit, failing records come singly, so thousands of them would keep the others out for as many
+    // replies.
+    if (lane != kUsual && lane != kNoLane && !lanes_[lane].is_empty())
+        usual_replies_owed_ = std::max(usual_replies_owed_, 1);
     return ranges;
 }
 

@@ -548,6 +548,19 @@ TEST_F(ManyFailingRecords, StopNoOtherAndComeAgainInOrder) { fail_and_mend(10'00
 
 TEST_F(ManyFailingRecords, PassThroughTheLargestWindow) { fail_and_mend(200'000, kWindowBytesMax); }
 
+TEST_F(QueueRules, NewRecordsTakeTurnsWithManyThatNearTheirLimit) {
+    begin(1000, {.delivery_limit = 5});
+    for (int replies = 0; replies < 100 && take(1000).size() > 1; ++replies) settle(Outcome::kRelease);
+    settle(Outcome::kRelease);
+    for (int round = 0; round < 3; ++round) {
+        end_ += 2;
+        EXPECT_EQ(take(1000), (std::vector{end_ - 2, end_ - 1}));
+        settle(Outcome::kAccept);
+        EXPECT_LT(take(1000).at(0), 1000);
+        settle(Outcome::kRelease);
+    }
+}
+
 TEST_F(QueueRules, NewRecordsWaitOnceFailedOnesHaveUsedTheMemory) {
     begin(1000, {.retry = Time{1000}});
     window_->set_limit(64 << 10, true);
@@ -662,7 +675,7 @@ TEST_F(QueueRules, ARecordThatCrashesAProcessTakesNoOtherWithIt) {
     };
     EXPECT_EQ(dead_after_crashes(), 1);
     const sim::ScopedMutant mutant{"queues.crash_in_company"};
-    EXPECT_EQ(dead_after_crashes(), 16);
+    EXPECT_EQ(dead_after_crashes(), 8);
 }
 
 TEST_F(QueueRules, ARecordWhoseLetterLosesItsTopicComesAgain) {
