@@ -170,15 +170,25 @@ private:
         const auto before = client.groups().describe(name);
         if (const Result<void> done = reset(); !done) return fail(line, done.error());
         const auto after = client.groups().configuration(name);
-        for (const GroupStream& one : config&& after ? config->streams : std::vector<GroupStream>{}) {
-            if (std::ranges::count(after->streams, one.stream, &GroupStream::stream) == 0)
-                remark(line, "the group no longer reads " + one.stream.to_string());
+        const auto is_read = [&](const StreamName& stream) {
+            return std::ranges::count(after ? after->streams : starts, stream, &GroupStream::stream) > 0;
+        };
+        for (const GroupStream& one : config ? config->streams : std::vector<GroupStream>{}) {
+            if (!is_read(one.stream)) remark(line, "the group no longer reads " + one.stream.to_string());
+        }
+        std::string streams;
+        const auto old = before ? before->streams : std::vector<GroupDescription::Stream>{};
+        for (const auto& one : old) {
+            if (!one.deleted && is_read(one.position.stream)) streams += " --stream " + one.position.stream.to_string();
         }
         std::vector<std::string> positions;
-        for (const auto& one : before ? before->streams : std::vector<GroupDescription::Stream>{}) {
+        for (const auto& one : old) {
             if (one.deleted) continue;
+            // A stream returns together with its position, because running readers would otherwise begin at its head.
+            if (!is_read(one.position.stream)) streams += " --stream " + one.position.stream.to_string();
             positions.push_back(one.position.to_string());
-            remark(line, "to undo: millrace group reset " + name.to_string() + " --to " + positions.back());
+            remark(line, "to undo: millrace group reset " + name.to_string() + " --to " + positions.back() +
+                             (arguments.streams.empty() ? "" : streams));
         }
         return report(ok(), "reset", {{"reset", true}, {"old_positions", positions}});
     }

@@ -139,12 +139,17 @@ Result<Preview> preview_retention(const CommandLine& line, Client& client, const
     TopicLimits before = limits_in_force(now.config.retention);
     TopicLimits after = limits_in_force(policy);
     bool begins_compaction = false;
+    std::vector<std::string> shortened;
     if (now.topic) {
         const TopicSettings old{now.topic->settings.begin(), now.topic->settings.end()};
         MR_TRY(const TopicSettings next, settings_after(line, stream, now.topic->name, changes));
         before = limits_in_force(old);
         after = limits_in_force(next);
         begins_compaction = to_partition_settings(next, 0).compacts && !to_partition_settings(old, 0).compacts;
+        for (const char* const delay : {"min.compaction.lag.ms", "delete.retention.ms"}) {
+            if (to_partition_settings(next, 0).compacts && number_of(next, delay) < number_of(old, delay))
+                shortened.push_back(delay + (" to " + std::to_string(number_of(next, delay))));
+        }
     }
     const ByteCount all = kept_bytes(client, stream);
     std::vector<ByteCount> excesses;  // one for each limit that falls
@@ -160,10 +165,14 @@ Result<Preview> preview_retention(const CommandLine& line, Client& client, const
         excesses.push_back(all ? ByteCount{*all - std::min(*all, size_of_all(*(after.*size), parts))} : all);
     }
     const std::string name = "stream " + stream.to_string();
-    if ((excesses.empty() && !begins_compaction) || all == 0) return Preview{{"deletes nothing of " + name}, false};
+    if ((excesses.empty() && !begins_compaction && shortened.empty()) || all == 0)
+        return Preview{{"deletes nothing of " + name}, false};
     Preview preview;
     if (begins_compaction)
         preview.lines.push_back("compacts the " + amount_text(all) + " of " + name + " to each key's newest record");
+    if (!shortened.empty())
+        preview.lines.push_back("lowers " + join(shortened, " and ") + ", so compaction deletes records of " + name +
+                                " sooner");
     if (!excesses.empty()) {
         const ByteCount excess =
             std::ranges::count(excesses, ByteCount{}) > 0 ? ByteCount{} : std::ranges::max(excesses);

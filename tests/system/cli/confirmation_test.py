@@ -111,6 +111,32 @@ class ConfirmationTest(SystemTest):
         self.add_topic()
         self.assertIn("\nmy_orders,0,0\n", self.done(self.cli("group reset s/mail --to tail")).err)
 
+    def test_the_way_back_restores_the_streams_of_a_group(self):
+        for name in "abc":
+            self.out(f"stream create s/{name}")
+            self.out(f"write s/{name}", stdin=EVENTS)
+        self.out("group create s/many a b c")
+        self.out("read s/a --group many --count 13")
+
+        def streams():
+            return json.loads(self.out("group describe s/many -o json"))["streams"]
+
+        before = streams()
+        for options in ("--stream a", "--stream c --stream web", "--stream web", ""):
+            for line in re.findall(r"to undo: millrace (.*)", self.cli("group reset s/many --to tail " + options).err):
+                self.assertEqual(self.out(line), "group s/many reset\n")
+            self.assertEqual(streams(), before, options)
+
+    def test_earlier_compaction_is_a_loss(self):
+        self.add_topic()
+        update = "stream update s/my_orders "
+        self.out(update + "--set cleanup.policy=compact --set min.compaction.lag.ms=60000")
+        for change in ("--unset min.compaction.lag.ms", "--set min.compaction.lag.ms=1", "--set delete.retention.ms=1"):
+            self.refused(self.typed(update + change, "n"), 1, "compaction deletes records", "[y/N]")
+        self.done(self.typed(update + "--set min.compaction.lag.ms=70000", None))
+        self.out(update + "--set cleanup.policy=delete")
+        self.done(self.typed(update + "--unset min.compaction.lag.ms", None))
+
 
 if __name__ == "__main__":
     unittest.main()
