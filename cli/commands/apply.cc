@@ -7,8 +7,10 @@
 
 #include "cli/commands.h"
 #include "cli/commands/apply_plan.h"
+#include "cli/terminal.h"
 #include "common/base/text.h"
 #include "server/frontend/json_text.h"
+#include "server/os/files.h"
 
 namespace millrace::cli {
 namespace {
@@ -31,6 +33,10 @@ int apply_file(const CommandLine& line, const std::string& path, const Confirmat
             return fail(line, agreed.error());
     } else if (plan->losses.has_loss) {
         remark(line, losses);
+        // The file has taken the place of the keyboard, so the person at the terminal cannot answer.
+        const bool is_watched = (path == "-" || path == "/dev/stdin") && is_terminal(kStandardError);
+        if (is_watched && !confirmation.is_dry_run && !confirmation.is_given)
+            return fail(line, {ErrorCode::kFailedPrecondition, "nothing has changed. Add --yes to confirm"});
     }
     bool is_printed = true;
     for (const ApplyPlan::Change& change : plan->changes) {

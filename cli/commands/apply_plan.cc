@@ -12,6 +12,8 @@
 #include "cli/commands/previews.h"
 #include "cli/commands/stream_topic.h"
 #include "cli/input/table_text.h"
+#include "client/core_of.h"
+#include "client/group/skips.h"
 #include "common/base/text.h"
 #include "segmentstore/groups/group_settings.h"
 
@@ -56,6 +58,11 @@ TopicSettingChanges setting_changes(const TopicSettings& now, const TopicSetting
         if (value != value_of(wanted, name)) changes[name] = value_of(wanted, name);
     }
     return changes;
+}
+
+Result<void> check_skips(Client& client, const GroupName& group) {
+    return client::call_core<void>(
+        client, [&](client::ClientCore& core) { return client::group::check_no_pending_skip(core, group); });
 }
 
 struct Planner {
@@ -156,6 +163,7 @@ struct Planner {
         // The change is a reset, after which workers with state refuse their table.
         if (group.marked)
             return refused_change(name + " has readers with bookmarks or state, so it cannot change: " + changed);
+        MR_TRY_VOID(check_skips(client, wanted.name));
         for (const GroupDescription::Stream& one : group.streams) {
             const StreamName& stream = one.position.stream;
             if (one.deleted || std::ranges::count(wanted.config.streams, stream, &GroupStream::stream) > 0) continue;
@@ -172,6 +180,7 @@ struct Planner {
         GroupConfig config;
         if (!is_new) {
             MR_TRY_VOID(client.groups().recover_readers(wanted.name));
+            MR_TRY_VOID(check_skips(client, wanted.name));
             MR_TRY(config, config_at_stored_positions(client, wanted.name));
         }
         const std::vector<GroupStream> known = std::exchange(config.streams, wanted.config.streams);

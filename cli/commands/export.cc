@@ -153,7 +153,8 @@ EntryKeys keys_of(const GroupSetup& group) {
     EntryKeys keys;
     for (const GroupStream& one : config.streams)
         keys["streams"].push_back(one.stream.scope == group.name.scope ? one.stream.stream : one.stream.to_string());
-    if (config.subscription != kNone) keys["subscriber"] = config.subscription == kManualRelease ? "manual" : "true";
+    if (config.subscription != kNone)
+        keys["subscriber"] = config.subscription == kManualRelease ? EntryKeys("manual") : EntryKeys(true);
     if (config.checkpoint_interval != GroupConfig{}.checkpoint_interval)
         keys["checkpoint-interval"] =
             spell_kept(config.checkpoint_interval.count(), RetentionPolicy::By::kMilliseconds);

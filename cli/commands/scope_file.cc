@@ -16,6 +16,7 @@
 #include "cli/commands/stream_scale.h"
 #include "cli/commands/yaml_text.h"
 #include "cli/registry_call.h"
+#include "common/base/text.h"
 #include "common/base/text_file.h"
 #include "common/config/nearest.h"
 #include "common/config/units.h"
@@ -59,8 +60,15 @@ Result<void> parse_keys(const YamlNode& entry, CLI::App& options, std::vector<st
         if (std::ranges::count(others, item.key) > 0) continue;
         MR_TRY_VOID(item.expect(kScalar));
         if (item.text.empty()) return item.mistake("'" + item.key + "' has no value");
+        std::string text = item.text;
+        // CLI11 reads a number with a leading zero as octal.
+        if (type_of(*options.get_option("--" + item.key)) == "N") {
+            const auto number = parse_number<std::int64_t>(text);
+            if (!number) return item.mistake("'" + item.key + "' must be a whole decimal number");
+            text = std::to_string(*number);
+        }
         try {
-            options.parse(std::vector{item.text, "--" + item.key});
+            options.parse(std::vector{text, "--" + item.key});
         } catch (const CLI::ParseError& error) {
             return Error{ErrorCode::kInvalidArgument, about_keys(entry, error.what())};
         }

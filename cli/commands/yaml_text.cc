@@ -9,6 +9,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "common/base/text.h"
 #include "common/config/nearest.h"
 
 namespace millrace::cli {
@@ -59,13 +60,22 @@ struct YamlCopier {
     }
 };
 
+// Whether a reader of YAML 1.1 or 1.2 may take the plain text for null, a boolean, a number or a time.
+bool needs_quotes(const std::string& text) {
+    static const std::set<std::string> kWords{"",    "~",    "null",  "y", "n",  "yes",  "no",  "on",
+                                              "off", "true", "false", "=", "<<", ".inf", ".nan"};
+    const std::string word = lower_case(text.substr(text.starts_with('+') || text.starts_with('-') ? 1 : 0));
+    return kWords.contains(word) || word.starts_with("0x") || word.starts_with("0o") || word.starts_with("0b") ||
+           (word.find_first_of("0123456789._") == 0 && word.find_first_not_of("0123456789._:+-etz ") == word.npos);
+}
+
 // Returns the node's index, or 0 for text that is not UTF-8.
 int add_yaml_node(yaml_document_t& document, const nlohmann::ordered_json& value) {
     if (value.is_primitive()) {
         const std::string text = value.is_string() ? value.get<std::string>() : value.dump();
-        const auto style = text.empty()                   ? YAML_SINGLE_QUOTED_SCALAR_STYLE
-                           : text.find('\n') != text.npos ? YAML_LITERAL_SCALAR_STYLE
-                                                          : YAML_ANY_SCALAR_STYLE;
+        const auto style = value.is_string() && needs_quotes(text) ? YAML_SINGLE_QUOTED_SCALAR_STYLE
+                           : text.find('\n') != text.npos          ? YAML_LITERAL_SCALAR_STYLE
+                                                                   : YAML_ANY_SCALAR_STYLE;
         return yaml_document_add_scalar(&document, nullptr, reinterpret_cast<const yaml_char_t*>(text.data()),
                                         static_cast<int>(text.size()), style);
     }

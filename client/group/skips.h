@@ -16,4 +16,7 @@ std::map<std::int64_t, std::uint32_t> skipped_in(const State& state, const Segme
 // kFailedPrecondition: the event is not unread, or a reader of Pravega would get it all the same.
 Task<Result<bool>> skip_event(ClientCore& client, GroupName group, StreamName stream, Event event);
 
+// kFailedPrecondition: the group has yet to pass a skipped event, which a reset would bring back. Same thread rule.
+Task<Result<void>> check_no_pending_skip(ClientCore& client, GroupName group);
+
 }  // namespace millrace::client::group

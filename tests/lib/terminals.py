@@ -9,13 +9,17 @@ import tty
 from lib.harness import PATIENCE_S, Result, spawn
 
 
-def run_at_terminal(*arguments, controller, answer):
-    """stdin and stderr are a terminal, on which `answer` and Enter are typed. Without an answer, a question hangs."""
+def run_at_terminal(*arguments, controller, answer, stdin=None):
+    """stdin and stderr are a terminal, on which `answer` and Enter are typed. Without an answer, a question hangs.
+
+    A file in `stdin` takes the terminal's place there.
+    """
     screen, terminal = pty.openpty()
     tty.setraw(terminal)
     if answer is not None:
         os.write(screen, answer.encode() + b"\n")
-    with spawn(*arguments, controller=controller, stdin=terminal, stderr=terminal, stdout=subprocess.PIPE) as process:
+    stdin = stdin or terminal
+    with spawn(*arguments, controller=controller, stdin=stdin, stderr=terminal, stdout=subprocess.PIPE) as process:
         os.close(terminal)
         try:
             out, _ = process.communicate(timeout=PATIENCE_S)

@@ -134,6 +134,44 @@ queues: {mail: {topics: [late], settings: {share.delivery.count.limit: 7}}}
             self.done(run_at_terminal("apply", self.file, *options, controller=self.controller, answer=answer))
             self.assertEqual(self.json("export shop")["streams"]["clicks"]["retention"], f"{days}d")
 
+    def test_a_loss_from_stdin_needs_yes_at_a_terminal(self):
+        text = "scope: s\ntopics: {t: {settings: {cleanup.policy: compact, min.compaction.lag.ms: %d}}}"
+
+        def piped(lag, *options):
+            self.file.write_text(text % lag)
+            with self.file.open() as file:
+                return run_at_terminal("apply", "-", *options, controller=self.controller, answer=None, stdin=file)
+
+        self.done(piped(9000))
+        self.out("write s/t --key k", EVENTS)
+        self.refused(piped(8000), 1, "lowers min.compaction.lag.ms to 8000", "--yes")
+        self.assertEqual(piped(8000, "--dry-run").code, 3)
+        self.assertIn(b"9000 -> 8000", self.done(piped(8000, "--yes")).out)
+        self.assertIn("8000 -> 7000", self.out("apply -", (text % 7000).encode()))
+
+    def test_a_group_does_not_change_before_it_has_passed_a_skip(self):
+        text = "scope: s\nstreams: {a: {}}\ngroups: {g: {streams: [a], checkpoint-interval: %ds}}"
+        self.converge(text % 5)
+        self.out("write s/a", b"a\nbad\nz\n")
+        self.out("group skip s/g 0.0@9")
+        self.done(self.apply(text % 5))
+        for options in ("--dry-run", "--yes"):
+            self.refused(self.apply(text % 6, options), 1, "shop.yaml:3: ", "skipped event")
+        self.assertEqual(self.out("read s/a --group g"), "a\nz\n")
+        self.converge(text % 6)
+        self.assertEqual(self.out("read s/a --group g"), "")
+
+    def test_numbers_are_decimal_and_names_stay_text(self):
+        names = ("no", "On", "null", "1.10", "1e3", "0x1f", "2027-01-06")
+        streams = "".join(f"  {name}:\n" for name in names)
+        self.converge(f"scope: 007\ngroups: {{g: {{streams: [no]}}}}\nstreams:\n  a: {{segments: 010}}\n{streams}")
+        self.assertEqual(len(self.segments("007/a")), 10)
+        exported = self.out("export 007")
+        for part in ("scope: '007'\n", "- 'no'\n", "  a:\n    segments: 10\n", *(f"'{name}':" for name in names)):
+            self.assertIn(part, exported)
+        self.assertEqual(self.out("apply -", exported.encode()), "no changes\n")
+        self.refused(self.apply("scope: s\ntables: {t: {key-bytes: 0x10}}"), 2, "decimal")
+
     def test_a_mistake_has_its_line_and_stops_every_change(self):
         self.converge(PAGE)
         before = self.out("export shop")
