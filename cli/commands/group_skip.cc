@@ -6,6 +6,7 @@
 #include <CLI/CLI.hpp>
 
 #include "cli/commands.h"
+#include "cli/commands/kafka_group.h"
 #include "cli/input/arguments.h"
 #include "cli/render/event_printer.h"
 #include "cli/transfer/group_read.h"
@@ -40,6 +41,17 @@ Result<Event> fetch_event(Client& client, const StreamName& stream, SegmentId se
     }
 }
 
+Error explain_missing(const CommandLine& line, const std::string& name, const Error& error) {
+    const auto other = error.is(ErrorCode::kNotFound) ? describe_kafka_group(line, name) : error;
+    if (!other) return error;
+    return {ErrorCode::kFailedPrecondition,
+            name + (other->type() == "share"
+                        ? " is a queue, which gives up a record that a worker rejects or that fails too often. To keep "
+                          "such records, run 'millrace group update " +
+                              name + " --dead-letters TOPIC'"
+                        : " is a Kafka group. Stop its consumers, and move its offset with Kafka's tools")};
+}
+
 int skip_in_group(const CommandLine& line, const SkipArguments& arguments) {
     std::string_view rest = arguments.event;
     const auto segment = parse_segment_id(take_until(rest, '@'));
@@ -51,7 +63,7 @@ int skip_in_group(const CommandLine& line, const SkipArguments& arguments) {
     const auto client = group ? connect(line) : group.error();
     if (!client) return fail_usage(line, client.error());
     const auto config = (*client)->groups().configuration(*group);
-    if (!config) return fail(line, config.error());
+    if (!config) return fail(line, explain_missing(line, arguments.group, config.error()));
     if (!arguments.stream && config->streams.size() > 1)
         return fail_usage(line,
                           {ErrorCode::kInvalidArgument, "the group reads several streams; name one with --stream"});

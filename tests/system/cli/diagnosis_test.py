@@ -252,6 +252,12 @@ class SkipTest(StreamCase):
         self.act_as_pravega((6, utf("#skip.s/t/0@9~12345") + struct.pack(">q", 30_000)))
         self.assertEqual(len(self.lines("read", "s/t", "--group", "g")), 5)
 
+    def test_a_queue_has_another_remedy(self):
+        self.lines("stream", "create", "s/jobs", "--partitions", "1")
+        self.lines("group", "create", "s/q", "jobs", "--share")
+        self.refused(self.cli("group", "skip", "s/q", "0.0@0"), 1, "is a queue", "group update s/q --dead-letters")
+        self.refused(self.cli("group", "skip", "s/none", "0.0@0"), 1, "does not exist")
+
     def test_a_wrong_place_changes_nothing(self):
         before = self.json("group", "describe", "s/g")
         self.lines("stream", "create", "s/other")
