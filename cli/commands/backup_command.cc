@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/backup_command.h"
 
+#include <filesystem>
 #include <memory>
 #include <utility>
 
@@ -65,6 +66,7 @@ int run_backup(const CommandLine& line, const BackupArguments& arguments) {
     const std::string place =
         arguments.directory.empty() ? arguments.storage : "file:" + arguments.directory + "/storage";
     if (place.empty()) return fail_usage(line, {ErrorCode::kInvalidArgument, "--storage or --data-dir is required"});
+    if (const auto apart = check_outside(arguments.request.backups, place); !apart) return fail(line, apart.error());
     server::secrets::close_new_files_to_others();
     Result<migrate::BackupResult> result = Error{ErrorCode::kCancelled, "interrupted"};
     const auto begun =
@@ -95,6 +97,17 @@ void add_backups_argument(CLI::App& command, std::string& place) {
         ->required()
         ->transform(with_home)
         ->check(check);
+}
+
+Result<void> check_outside(const std::string& place, const std::string& outer) {
+    const auto resolved = [](const std::string& text) {
+        const std::string directory = storage::directory_of_place(text);
+        std::error_code ignored;  // opening the place reports it
+        const auto path = std::filesystem::weakly_canonical(std::filesystem::absolute(directory, ignored), ignored);
+        return ((path.empty() ? std::filesystem::path{text} : path) / "").string();
+    };
+    if (resolved(place) == resolved(outer) || !resolved(place).starts_with(resolved(outer))) return ok();
+    return Error{ErrorCode::kInvalidArgument, "'" + place + "' lies inside '" + outer + "'. Name a place outside it"};
 }
 
 migrate::CopyProgress progress_printer(Runtime runtime, const CommandLine& line) {

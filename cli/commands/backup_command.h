@@ -13,6 +13,8 @@ namespace millrace::cli {
 void add_backup_command(CLI::App& root, CommandLine& line);
 
 void add_backups_argument(CLI::App& command, std::string& place);
+// Refuses a place below `outer`, also through links, because whoever removes `outer` would lose both.
+Result<void> check_outside(const std::string& place, const std::string& outer);
 // Prints a line to stderr every few seconds.
 migrate::CopyProgress progress_printer(Runtime runtime, const CommandLine& line);
 // `state` completes the sentence "backup 3 ...".

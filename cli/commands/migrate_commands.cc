@@ -233,6 +233,8 @@ Task<Result<void>> restore_action(Runtime runtime, metadata::MetadataStore* sess
     request.zookeeper = *tool.settings.zookeeper;
     request.storage = tool.settings.storage_root();
     if (request.storage.empty()) request.storage = "file:" + tool.new_directory + "/storage";
+    MR_CO_TRY_VOID(check_outside(request.storage, request.backups));
+    if (session == nullptr) MR_CO_TRY_VOID(check_outside(request.data_directory, request.backups));
     request.recover = [&, place = request.storage] { return recover_from(place, runtime, session, line, tool); };
     MR_CO_TRY_VOID(co_await migrate::restore_backup(runtime, session, std::move(request)));
     remark(line, "a backup has no users and no keys. With security on, give the servers their secrets again");

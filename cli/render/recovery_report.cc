@@ -36,9 +36,8 @@ std::string closing_text(const migrate::RecoveryReport& report) {
         "back. Millrace's readers refuse it, but Pravega's can skip events.";
     if (!report.has_read_logs) {
         return "Events and table changes after the times above were never tiered, and are lost; the storage cannot "
-               "tell "
-               "how many there were.\nThe old nodes' disks could bring back more: name their data directories with "
-               "--node-dir.\n" +
+               "tell how many there were.\nWith their own storage, the old nodes' disks could bring back more: name "
+               "their data directories in 'millrace admin recover --node-dir'.\n" +
                metadata;
     }
     const auto is_whole = [](const auto& one) { return one.complete_ms == controller::backup::kCompleteToTheEnd; };

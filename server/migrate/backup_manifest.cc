@@ -6,6 +6,7 @@
 
 #include "common/base/text.h"
 #include "common/cluster/settings.h"
+#include "common/runtime/fresh_directory.h"
 #include "segmentstore/storage/open/open_storage.h"
 
 namespace millrace::migrate {
@@ -55,16 +56,42 @@ Result<std::uint32_t> Manifest::containers() const {
     return settings.containers();
 }
 
+Task<Result<bool>> adopt_blank(Runtime runtime, storage::LongTermStorage& storage, std::string folder) {
+    const std::string directory = storage::directory_of_place(storage.place());
+    if (directory.empty()) {
+        // In S3, only a claim of our own shows whether a server has claimed the storage.
+        co_return co_await storage.claim_for_cluster(folder);
+    }
+    // A server that has tiered nothing has left its OWNER, CLUSTER or reserve.
+    MR_CO_TRY(std::vector<std::string> names, co_await runtime.remote_disk.list(directory));
+    std::erase_if(names, [](auto& it) {
+        return it == "STORAGE" || it == "STORAGE.tmp" || it == "meta" || left_by_file_system(it);
+    });
+    MR_CO_TRY(std::vector<std::string> folders, co_await storage.list_documents(""));
+    std::erase(folders, folder);
+    MR_CO_TRY(const std::vector<std::string> documents, co_await storage.list_documents(folder));
+    if (!names.empty() || !folders.empty() || !documents.empty()) co_return false;
+    // A server that is in its first start has left none yet, and stops at another id.
+    storage::StorageId id;
+    runtime.random.fill(id);
+    MR_CO_TRY_VOID(co_await storage.change_id(id));
+    co_return true;
+}
+
 Task<Result<std::unique_ptr<storage::LongTermStorage>>> claim_backups(Runtime runtime, std::string place,
                                                                       storage::StorageId source) {
     auto opened = co_await storage::open_storage(runtime, place);
-    if (!opened && opened.error().is(ErrorCode::kNotFound)) {
-        MR_CO_TRY(auto created, co_await storage::open_storage(runtime, place, storage::IfMissing::kFormat));
-        MR_CO_TRY_VOID(co_await created->create_document(
-            kSourceFolder + ("/" + to_hex(source)), Bytes::copy_of("Use 'millrace restore' to read this place.\n")));
-        co_return std::move(created);
+    bool is_new = !opened && opened.error().is(ErrorCode::kNotFound);
+    if (is_new) {
+        opened = co_await storage::open_storage(runtime, place, storage::IfMissing::kFormat);
+    } else if (opened) {
+        MR_CO_TRY(is_new, co_await adopt_blank(runtime, **opened, kSourceFolder));
     }
     if (!opened) co_return opened;
+    if (is_new) {
+        MR_CO_TRY_VOID(co_await (*opened)->create_document(
+            kSourceFolder + ("/" + to_hex(source)), Bytes::copy_of("Use 'millrace restore' to read this place.\n")));
+    }
     MR_CO_TRY(const std::vector<std::string> sources, co_await (*opened)->list_documents(kSourceFolder));
     if (sources == std::vector{to_hex(source)}) co_return opened;
     co_return Error{ErrorCode::kFailedPrecondition,

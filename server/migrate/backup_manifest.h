@@ -44,4 +44,8 @@ Task<Result<Manifest>> load_manifest(storage::LongTermStorage& backups, std::uin
 Task<Result<void>> store_manifest(storage::LongTermStorage& backups, Manifest manifest);
 Task<Result<void>> remove_manifest(storage::LongTermStorage& backups, std::uint64_t number);
 
+// Takes a storage that a killed command has formatted, but not yet given its first document in `folder`. False, without
+// a change, if the storage has anything else, or if a server or cluster has claimed it.
+Task<Result<bool>> adopt_blank(Runtime runtime, storage::LongTermStorage& storage, std::string folder);
+
 }  // namespace millrace::migrate

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The storage gets a note, the objects, and then the metadata, without which no recovery begins. The note's name stands
-// for the backup and the target, so only a repetition of the same restore may write to a storage that exists.
+// for the backup and the target, so only a repetition of the same restore may write to a storage in use.
 #include "server/migrate/restore.h"
 
 #include <algorithm>
@@ -68,23 +68,27 @@ private:
     Task<Result<void>> open_target(metadata::MetadataStore* session, std::string note) {
         auto opened = co_await storage::open_storage(runtime_, request_.storage);
         if (!opened && !opened.error().is(ErrorCode::kNotFound)) co_return opened.error();
+        bool has_note = false;
         if (opened) {
             const Result<Bytes> found = co_await (*opened)->read_document(note);
             if (!found && !found.error().is(ErrorCode::kNotFound)) co_return found.error();
-            if (!found) co_return not_empty((*opened)->place(), "a long-term storage");
+            has_note = found.ok();
         }
         if (session != nullptr) {
             NewCluster cluster{runtime_, *session, request_.zookeeper};
             MR_CO_TRY_VOID(co_await cluster.look());
-            if (cluster.finished() || (cluster.unfinished() && !opened)) co_return cluster.occupied();
-        } else if (!opened) {
+            if (cluster.finished() || (cluster.unfinished() && !has_note)) co_return cluster.occupied();
+        } else if (!has_note) {
             MR_CO_TRY_VOID(co_await check_data_directory());
         }
         if (opened) {
             target_ = std::move(*opened);
-            co_return ok();
+            if (has_note) co_return ok();
+            MR_CO_TRY(const bool is_blank, co_await adopt_blank(runtime_, *target_, "restores"));
+            if (!is_blank) co_return not_empty(target_->place(), "a long-term storage");
+        } else {
+            MR_CO_TRY(target_, co_await storage::open_storage(runtime_, request_.storage, storage::IfMissing::kFormat));
         }
-        MR_CO_TRY(target_, co_await storage::open_storage(runtime_, request_.storage, storage::IfMissing::kFormat));
         co_return co_await target_->create_document(note, Bytes::copy_of("'millrace restore' has not finished.\n"));
     }
 

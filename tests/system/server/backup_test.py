@@ -207,10 +207,14 @@ class LaterBackupTest(BackupCase):
         watched = (other.directory, documents, self.backup)
         before = [contents_of(directory) for directory in watched]
         new = self.path("new")
+        os.symlink(self.backup, self.path("link"))
         for code, words, *command in (
             (1, "belongs to the server", "backup", new, "--data-dir", other.directory),
             (1, "no place for backups", "backup", f"{other.directory}/storage", *self.source),
             (1, "'letter'", "backup", documents, *self.source),
+            (1, "lies inside", "backup", f"{self.original.directory}/storage/backups", *self.source),
+            (1, "lies inside", "restore", self.backup, "--data-dir", self.path("link/new"), "--storage", f"file:{new}"),
+            (1, "lies inside", "restore", self.backup + "/", "--data-dir", new, "--storage", f"file:{self.backup}/a"),
             (2, "s3://BUCKET", "backup", "s3:/bucket", *self.source),
             (2, "--storage", "backup", new),
             (1, "not empty", "restore", self.backup, *self.source),
@@ -226,6 +230,37 @@ class LaterBackupTest(BackupCase):
                 self.assertFalse(os.path.exists(new))
         self.assertEqual([contents_of(directory) for directory in watched], before)
         self.count()
+
+    def test_a_storage_with_only_its_mark_is_empty_unless_it_is_claimed(self):
+        first = self.start()
+        mark = Path(self.original.directory, "storage/STORAGE")
+
+        def leave(place, *files):
+            """Makes what a command leaves that is killed after it has formatted the place."""
+            for path in (Path(place, name) for name in ("STORAGE", *files)):
+                path.parent.mkdir(parents=True, exist_ok=True)
+                shutil.copy(mark, path)
+
+        leave(self.backup, "meta/backups-of/0.1.tmp")
+        self.back_up()
+        for name, files in (("marked", ()), ("begun", ("meta/restores/0.1.tmp",))):
+            leave(self.path(f"{name}/storage"), *files)
+            self.expect(self.restored(name=name), first)
+
+        def check_refusal(place):
+            before = Path(place, "STORAGE").read_bytes()
+            target = ("--data-dir", self.path("new"), "--storage", f"file:{place}")
+            self.refused(self.attempt("restore", self.backup, *target), 1, "not empty")
+            self.refused(self.attempt("backup", place, *self.source), 1, "no place for backups")
+            self.assertEqual(Path(place, "STORAGE").read_bytes(), before)
+
+        for claim in ("OWNER", "CLUSTER"):
+            leave(self.path(claim), claim)
+            check_refusal(self.path(claim))
+        young = self.server(*SMALL, name="young")
+        check_refusal(self.path("young/storage"))
+        young.kill()
+        check_refusal(self.path("young/storage"))
 
     def kill_at(self, directory, objects, *command):
         """Returns whether the command was still running when the directory had this many objects."""
@@ -267,6 +302,9 @@ class S3Test(BackupCase):
         source = ("--storage", f"s3://{BUCKET}/source")
         self.start(*source)
         self.source, self.backup = source, f"s3://{BUCKET}/backup"
+        # Both commands go on in a place where they have stored only the mark.
+        proxy.add_fault("reply", "PUT /backup/meta/backups-of", times=1, status=403)
+        self.refused(self.attempt("backup", self.backup, *source), 1, "403")
         self.back_up()
 
         def requests(method, folder):
@@ -280,11 +318,18 @@ class S3Test(BackupCase):
         newest = extents[-1]["in"].removeprefix("object ")
         proxy.add_fault("reply", f"HEAD /source/{newest}", times=2, status=404)
         self.back_up()
-        self.assertEqual(proxy.faults[0]["times"], 0)
+        self.assertEqual(proxy.faults[-1]["times"], 0)
         added = requests("PUT", "backup/0")[len(uploaded) :]
         self.assertTrue(added)
         self.assertEqual(set(added) & set(uploaded), set())
-        self.expect(self.restored(storage=("--storage", f"s3://{BUCKET}/restored")), self.acknowledged[STREAM])
+        target = ("--storage", f"s3://{BUCKET}/restored")
+        restore = ("restore", self.backup, "--data-dir", self.path("restored"))
+        proxy.add_fault("reply", "PUT /restored/meta/restores", times=1, status=403)
+        self.refused(self.attempt(*restore, *target), 1, "403")
+        self.expect(self.restored(storage=target), self.acknowledged[STREAM])
+        young = ("--storage", f"s3://{BUCKET}/young")
+        self.server(*SMALL, *young, name="young").kill()
+        self.refused(self.attempt("restore", self.backup, "--data-dir", self.path("new"), *young), 1, "not empty")
 
 
 if __name__ == "__main__":
