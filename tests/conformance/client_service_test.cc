@@ -231,7 +231,8 @@ TEST_P(ClientConformance, AForkedChildGetsErrorsAndDoesNotHarmItsParent) {
         };
         const bool all_fail = names_fork(connect()) && names_fork(client_->streams().create_scope("t")) &&
                               names_fork(writer->write("key", "child")) && names_fork(writer->close()) &&
-                              names_fork(reader->next(1h)) && names_fork(reader->commit()) && names_fork(bytes->read(1, 1h));
+                              names_fork(reader->next(1h)) && names_fork(reader->commit()) &&
+                              names_fork(bytes->read(1, 1h));
         writer.reset();
         reader.reset();
         client_.reset();
