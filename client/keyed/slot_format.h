@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The rows that workers keep in a table of states beside the users' keys (docs/formats/keyed-state.md). Pure.
+// The rows that workers keep in a table of states beside the users' keys
+// (docs/formats/bookmarks.md#the-rows-of-workers-with-state). Pure.
 #pragma once
 
 #include <cstdint>

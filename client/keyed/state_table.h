@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The table with the committed states of a group. A commit stages its changes in slots, moves the bookmark, and then
-// applies each slot with one conditional batch (docs/internals/decisions/keyed-state.md).
+// applies each slot with one conditional batch (docs/internals/decisions/transactions.md#state-for-each-key).
 // Thread rule: executor-confined. Lifetime: the client core outlives it.
 #pragma once
 

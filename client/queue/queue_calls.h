@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The class of millrace/queue.h as coroutines, on any runtime (docs/formats/queue-calls.md).
+// The class of millrace/queue.h as coroutines, on any runtime (docs/formats/kafka-queues.md#the-call-for-workers).
 // Thread rule: executor-confined, except for the last two functions. Lifetime: the client core outlives every call.
 #pragma once
 

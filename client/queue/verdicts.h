@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Joins the settlements of neighbouring records into runs, and keeps an outcome for each record
-// (docs/formats/queue-calls.md, "Runs"). Pure; one thread at a time.
+// (docs/formats/kafka-queues.md, "Runs"). Pure; one thread at a time.
 #pragma once
 
 #include <algorithm>

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Bearer tokens: JWTs that an identity provider signs, verified with its public keys (docs/formats/tokens.md).
+// Bearer tokens: JWTs that an identity provider signs, verified with its public keys (docs/formats/secrets.md#tokens).
 // Values; any thread.
 #pragma once
 

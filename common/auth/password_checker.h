@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Checks passwords, which arrive with every call, without letting a guesser use up the processor or lock others out.
-// docs/internals/decisions/authentication.md explains the design.
+// docs/internals/decisions/security.md#authentication explains the design.
 // Thread rule: the runtime's executor. Lifetime: close() must have completed before destruction.
 #pragma once
 

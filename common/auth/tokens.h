@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The tokens that the servers of a cluster sign and verify with a shared key (docs/formats/tokens.md). A delegation
-// token lets a client use the segments of some streams. A node token shows that the caller is a server. Any thread.
+// The tokens that the servers of a cluster sign and verify with a shared key (docs/formats/secrets.md#tokens). A
+// delegation token lets a client use the segments of some streams. A node token shows that the caller is a server. Any
+// thread.
 #pragma once
 
 #include <chrono>

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The rules by which nodes evict a dead peer without waiting for its session (docs/internals/decisions/eviction.md).
-// Pure; any thread.
+// The rules by which nodes evict a dead peer without waiting for its session
+// (docs/internals/decisions/failover.md#eviction). Pure; any thread.
 #pragma once
 
 #include <chrono>

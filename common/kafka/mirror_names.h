@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The names by which a mirror asks a Millrace for what librdkafka has no call for (docs/formats/topic-copies.md). They
+// The names by which a mirror asks a Millrace for what librdkafka has no call for (docs/formats/copies.md#topics). They
 // mean nothing to other clients.
 #pragma once
 

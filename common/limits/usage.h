@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The bytes that scopes store, and how the nodes of a cluster add them up (docs/formats/usage.md). Each segment store
-// sends the sums of its containers to one controller, which replies with the sums of the other stores. The controller
-// keeps them only in memory. Values; any thread.
+// The bytes that scopes store, and how the nodes of a cluster add them up (docs/protocol/overview.md#usage-reports).
+// Each segment store sends the sums of its containers to one controller, which replies with the sums of the other
+// stores. The controller keeps them only in memory. Values; any thread.
 #pragma once
 
 #include <chrono>

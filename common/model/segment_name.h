@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Names of scopes, streams and segments, and their syntax (docs/protocol/names.md). Pure functions; any thread.
+// Names of scopes, streams and segments, and their syntax (docs/protocol/routing.md#names). Pure functions; any thread.
 #pragma once
 
 #include <cstdint>

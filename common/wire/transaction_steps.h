@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The request by which one node begins or ends a Kafka transaction on another (docs/formats/kafka-transactions.md).
-// Values and pure functions; any thread.
+// The request by which one node begins or ends a Kafka transaction on another
+// (docs/formats/kafka-groups.md#transactions). Values and pure functions; any thread.
 #pragma once
 
 #include <string>

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Measures the load of containers, and evens it out among nodes (docs/internals/decisions/placement.md). It only swaps
-// two containers, so it never disturbs the numbers that placement.h keeps even. Pure; one thread.
+// Measures the load of containers, and evens it out among nodes (docs/internals/decisions/failover.md#placement). It
+// only swaps two containers, so it never disturbs the numbers that placement.h keeps even. Pure; one thread.
 #pragma once
 
 #include <chrono>

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Decides which node should serve each container (docs/internals/decisions/placement.md). Pure; any thread.
+// Decides which node should serve each container (docs/internals/decisions/failover.md#placement). Pure; any thread.
 #pragma once
 
 #include <cstddef>

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Deletes a scope with everything in it (docs/formats/controller-tables.md). A mark first closes the scope to new
-// streams, reader groups and tables. Any controller can then empty and remove it.
+// Deletes a scope with everything in it (docs/formats/controller-metadata.md#key-value-tables-and-deleted-scopes). A
+// mark first closes the scope to new streams, reader groups and tables. Any controller can then empty and remove it.
 // Thread rule: one executor. Lifetime: close() must have completed before destruction.
 #pragma once
 

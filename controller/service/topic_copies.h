@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The parts of the calls about copies that concern only topics: skipped offsets, and the age of copied records
-// (docs/formats/topic-copies.md). Thread rule: the controller's executor. Lifetime: the arguments outlive each call.
+// (docs/formats/copies.md#topics). Thread rule: the controller's executor. Lifetime: the arguments outlive each call.
 #pragma once
 
 #include "controller/segments/segments.h"

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The age that a topic's copied records had at their source (docs/formats/topic-copies.md). Pure; any thread.
+// The age that a topic's copied records had at their source (docs/formats/copies.md#topics). Pure; any thread.
 #pragma once
 
 #include <algorithm>

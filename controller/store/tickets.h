@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Keeps a late request from bringing a deleted object back, or from reaching a later scope of the same name
-// (docs/internals/decisions/late-requests.md). Every removal rewrites the name's bucket in the list of retired names.
-// A scope has the name {scope, ""} there. Thread rule: the store's executor.
+// (docs/internals/decisions/controllers.md#late-and-repeated-requests). Every removal rewrites the name's bucket in the
+// list of retired names. A scope has the name {scope, ""} there. Thread rule: the store's executor.
 #pragma once
 
 #include <string>

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Companion streams are created and deleted with their owner. "_RG<group>" holds the state of a reader group, and
-// "_MARK<stream>" holds a stream's watermarks (docs/protocol/names.md). Pure; any thread.
+// "_MARK<stream>" holds a stream's watermarks (docs/protocol/routing.md#names). Pure; any thread.
 #pragma once
 
 #include <optional>

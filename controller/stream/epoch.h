@@ -61,7 +61,7 @@ struct Successor {
 std::vector<Successor> successors(std::span<const Segment> before, std::span<const Segment> after, KeyRange keys);
 
 // Returns the successors of a segment whose epochs are dropped, so that its keys are unknown. The answer leads a writer
-// to the `current` segments, and a reader to an error (docs/internals/decisions/history.md).
+// to the `current` segments, and a reader to an error (docs/internals/decisions/scaling.md#the-history-of-a-stream).
 std::vector<Successor> successors_of_forgotten(SegmentId segment, const std::vector<Segment>& current);
 // Whether successors_of_forgotten() may have made up this id.
 bool is_stand_in(SegmentId segment);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Key-value tables in the metadata store (docs/formats/controller-tables.md). Each change is one transaction.
+// Key-value tables in the metadata store (docs/formats/controller-metadata.md#key-value-tables-and-deleted-scopes).
+// Each change is one transaction.
 // Thread rule: one executor. Lifetime: the metadata store and the clock outlive it.
 #pragma once
 

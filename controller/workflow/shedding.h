@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Removes the epochs and watermarks that a stream's head has left behind (docs/internals/decisions/history.md).
+// Removes the epochs and watermarks that a stream's head has left behind
+// (docs/internals/decisions/scaling.md#the-history-of-a-stream).
 // Thread rule: one executor. Lifetime: the store outlives it, and it outlives its calls.
 #pragma once
 

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The path and the limits of the call for the workers of share groups (docs/formats/queue-calls.md). It has no row in
-// methods.h, because its handler checks the permissions itself. Constants; any thread.
+// The path and the limits of the call for the workers of share groups
+// (docs/formats/kafka-queues.md#the-call-for-workers). It has no row in methods.h, because its handler checks the
+// permissions itself. Constants; any thread.
 #pragma once
 
 #include <chrono>

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Plans the requests to long-term storage for all readers of a container, and holds the bytes until they are read
-// (docs/internals/decisions/replays.md). It follows each reader of a segment with a track. It reports no errors: a
-// reader that it cannot help loads its bytes itself.
+// (docs/internals/decisions/tiering.md#replays). It follows each reader of a segment with a track. It reports no
+// errors: a reader that it cannot help loads its bytes itself.
 // Thread rule: the container's executor. Lifetime: call stop(), and close the gate, before destruction.
 #pragma once
 

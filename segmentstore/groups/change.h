@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The durable state of Kafka's groups and transactional ids, and the records that change it
-// (docs/formats/kafka-groups.md, docs/formats/kafka-transactions.md).
+// (docs/formats/kafka-groups.md).
 // Values and pure functions; any thread.
 #pragma once
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The tickets with which an operator's change of a group takes effect at most once, and only on the group that the
-// operator saw (docs/internals/decisions/late-requests.md). They live in one coordinator's memory, so its successor
-// refuses them all. Pure.
+// operator saw (docs/internals/decisions/controllers.md#late-and-repeated-requests). They live in one coordinator's
+// memory, so its successor refuses them all. Pure.
 #pragma once
 
 #include <algorithm>

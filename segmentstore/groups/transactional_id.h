@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // One transactional id of Kafka, with its producer and its transaction
-// (docs/internals/decisions/kafka-transactions.md). A new object stands for an id that does not exist.
+// (docs/internals/decisions/kafka-groups.md#transactions). A new object stands for an id that does not exist.
 // Pure. After each step the caller must store take_change(), and then deliver take_markers(). A client may see an
 // answer only once the changes are durable.
 #pragma once

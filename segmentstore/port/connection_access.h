@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Checks the tokens on one connection (docs/internals/decisions/data-port-access.md). A connection is a stranger until
-// a request has passed all checks. A stranger gets little time and memory, and loses its place when the store is full.
-// A connection whose tokens have all expired is dormant: it is trusted no more than a stranger, but lives longer.
+// Checks the tokens on one connection (docs/internals/decisions/security.md#access-at-the-data-port). A connection is a
+// stranger until a request has passed all checks. A stranger gets little time and memory, and loses its place when the
+// store is full. A connection whose tokens have all expired is dormant: it is trusted no more than a stranger, but
+// lives longer.
 // Thread rule: the shard's executor. Lifetime: the connection outlives it.
 #pragma once
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Checks requests against their tokens and against the limits of their scopes, and refuses them in the ways that
-// clients understand. docs/internals/decisions/data-port-access.md explains these ways.
+// clients understand. docs/internals/decisions/security.md#access-at-the-data-port explains these ways.
 #include <utility>
 
 #include "segmentstore/container/transient.h"

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The body of a shelf: pages of snapshot rows, and a directory that finds a row by its segment's key or name
-// (docs/formats/shelf.md). Pure.
+// (docs/formats/snapshot.md#shelves). Pure.
 #pragma once
 
 #include <cstdint>

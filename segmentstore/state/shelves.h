@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // A container keeps this summary of its shelved segments in memory, and the rest in long-term storage
-// (docs/internals/decisions/shelves.md). A shelf is an object with the snapshot rows of sealed segments. Nothing here
-// grows with the number of those rows. Thread rule: the container's executor.
+// (docs/internals/decisions/compaction.md#shelves). A shelf is an object with the snapshot rows of sealed segments.
+// Nothing here grows with the number of those rows. Thread rule: the container's executor.
 #pragma once
 
 #include <array>

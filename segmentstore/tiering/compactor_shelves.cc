@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The compactor's job that moves sealed segments from memory to a shelf (docs/internals/decisions/shelves.md). The new
-// shelf also takes in small ones. The same job rewrites the shelves that are stale or damaged.
+// The compactor's job that moves sealed segments from memory to a shelf
+// (docs/internals/decisions/compaction.md#shelves). The new shelf also takes in small ones. The same job rewrites the
+// shelves that are stale or damaged.
 #include <algorithm>
 #include <utility>
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Reads a shelf (docs/formats/shelf.md) from whichever of its two copies is intact.
+// Reads a shelf (docs/formats/snapshot.md#shelves) from whichever of its two copies is intact.
 // Thread rule: one executor. Lifetime: the storage and the cache outlive the reader, and the reader its calls.
 #pragma once
 

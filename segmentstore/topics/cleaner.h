@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Decides when the partitions of one container are cleaned (docs/internals/decisions/cleaner.md). It keeps nothing
-// durable: a new owner decides from the segments' state.
+// Decides when the partitions of one container are cleaned (docs/internals/decisions/topic-cuts.md#the-cleaner). It
+// keeps nothing durable: a new owner decides from the segments' state.
 // Thread rule: the container's executor. Lifetime: close the container first, then this object; the container outlives
 // it.
 #pragma once

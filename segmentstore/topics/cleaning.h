@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// One rewrite of the start of a topic's segment (docs/internals/decisions/cleaner.md). It copies the records that are
-// still needed into a new front, with their offsets. The old bytes are then dead, and compaction erases them.
+// One rewrite of the start of a topic's segment (docs/internals/decisions/topic-cuts.md#the-cleaner). It copies the
+// records that are still needed into a new front, with their offsets. The old bytes are then dead, and compaction
+// erases them.
 // Thread rule: the container's executor. Lifetime: the container and `shared` outlive a call.
 #pragma once
 

@@ -56,7 +56,8 @@ private:
     static constexpr std::size_t kAppendBytes = 1024 * 1024;
 
     ByteBuffer& buffer_for(std::size_t bytes);
-    // Whether an operator waits for this cleaning on a full disk. See docs/internals/decisions/cleaner.md.
+    // Whether an operator waits for this cleaning on a full disk. See
+    // docs/internals/decisions/topic-cuts.md#the-cleaner.
     bool is_urgent() const;
     // Whether the front takes at most half of the bytes that the switch frees.
     bool gains_space() const { return 2 * bytes_ <= replaced_bytes_; }

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Finds the replaced and the aborted records for one cleaning (docs/internals/decisions/cleaner.md). It maps the tail's
-// keys in parts that fit into memory. The keys of the last part stay in the map, and each earlier part marks the
-// records that it replaces, so the front is written only once. Thread rule: the container's executor. Lifetime: the
-// constructor's arguments outlive the object.
+// Finds the replaced and the aborted records for one cleaning (docs/internals/decisions/topic-cuts.md#the-cleaner). It
+// maps the tail's keys in parts that fit into memory. The keys of the last part stay in the map, and each earlier part
+// marks the records that it replaces, so the front is written only once. Thread rule: the container's executor.
+// Lifetime: the constructor's arguments outlive the object.
 #pragma once
 
 #include <bitset>

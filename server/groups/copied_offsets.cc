@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Stores the offsets that a mirror copies from its source's groups (docs/formats/topic-copies.md).
+// Stores the offsets that a mirror copies from its source's groups (docs/formats/copies.md#topics).
 #include <algorithm>
 
 #include "common/base/text.h"

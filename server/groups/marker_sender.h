@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Takes the markers of transactions to their partitions and groups: directly on this node, and through the data
-// port on others (docs/internals/decisions/kafka-transactions.md). It retries nothing; the coordinator does.
+// port on others (docs/internals/decisions/kafka-groups.md#transactions). It retries nothing; the coordinator does.
 // Thread rule: its loop. Lifetime: close() must have completed before the store ends.
 #pragma once
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Tells a mirror what Kafka's protocol has no call for: a topic's identity, the age of its records, and its stream
-// readers (docs/formats/topic-copies.md). Thread rule: the session's loop.
+// readers (docs/formats/copies.md#topics). Thread rule: the session's loop.
 #pragma once
 
 #include "server/kafka/handlers.h"

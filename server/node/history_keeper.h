@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Keeps a cluster's history record in ZooKeeper (docs/formats/storage-history.md).
+// Keeps a cluster's history record in ZooKeeper (docs/formats/storage-directory.md#the-history-of-a-storage).
 #pragma once
 
 #include <functional>

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Sends heartbeats to the few nodes that this one watches, and evicts those that most of their watchers suspect
-// (docs/internals/decisions/eviction.md).
+// (docs/internals/decisions/failover.md#eviction).
 // Thread rule: one executor. Lifetime: close() must have completed before destruction; the arguments outlive it.
 #pragma once
 

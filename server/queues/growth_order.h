@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Keeps a key in order in a queue whose topic has gained partitions (docs/internals/decisions/key-order.md). A record's
-// *generation* is the number of partitions that its topic had when it was stored. A record waits while any partition
-// has an unfinished record of its key in an earlier generation. Pure; any thread.
+// Keeps a key in order in a queue whose topic has gained partitions
+// (docs/internals/decisions/elastic-topics.md#key-order-across-new-partitions). A record's *generation* is the number
+// of partitions that its topic had when it was stored. A record waits while any partition has an unfinished record of
+// its key in an earlier generation. Pure; any thread.
 #pragma once
 
 #include <cstdint>

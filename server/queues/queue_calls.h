@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Serves the call kafkaQueues on the controller's port (docs/formats/queue-calls.md). It has these duties:
+// Serves the call kafkaQueues on the controller's port (docs/formats/kafka-queues.md#the-call-for-workers). It has
+// these duties:
 //   - It checks the request, the user's permissions and the scope's rate.
 //   - It asks the owners of the partitions, as a node. LocalQueueCalls answers there.
 //   - It holds the calls of workers that wait for records.

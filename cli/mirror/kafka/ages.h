@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Tells the target how old the source's records are, so that they expire as they would have there
-// (docs/internals/decisions/topic-mirror.md). Thread rule: the target's executor. The topics outlive each call.
+// (docs/internals/decisions/mirror.md#topics-and-registries). Thread rule: the target's executor. The topics outlive
+// each call.
 #pragma once
 
 #include "cli/mirror/kafka/partition_copies.h"

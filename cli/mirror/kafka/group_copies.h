@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Copies the offsets of the source's groups (docs/internals/decisions/topic-mirror.md).
+// Copies the offsets of the source's groups (docs/internals/decisions/mirror.md#topics-and-registries).
 // Thread rule: the target's executor; one call at a time.
 #pragma once
 

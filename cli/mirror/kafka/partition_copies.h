@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Moves the records of all partitions from the source to their copies (docs/internals/decisions/topic-mirror.md).
-// A run of records passes three stages: the reader packs it, the witness confirms that the source is still the one that
-// was copied, and its partition appends it. After any fault, a partition drops its runs and asks the copy for its end.
+// Moves the records of all partitions from the source to their copies
+// (docs/internals/decisions/mirror.md#topics-and-registries). A run of records passes three stages: the reader packs
+// it, the witness confirms that the source is still the one that was copied, and its partition appends it. After any
+// fault, a partition drops its runs and asks the copy for its end.
 // Thread rule: the target's executor. Lifetime: the topics outlive it, and close() completes before destruction.
 #pragma once
 

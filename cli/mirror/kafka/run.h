@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Packs the records that the mirror reads into batches with their own offsets, and describes the note that it keeps in
-// each partition of a copy (docs/formats/topic-copies.md). Values and pure functions; any thread.
+// each partition of a copy (docs/formats/copies.md#topics). Values and pure functions; any thread.
 #pragma once
 
 #include <cstdint>

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Reads the committed records of many partitions, without a group, and checks that the source still has the records
-// that were copied (docs/internals/decisions/topic-mirror.md).
+// that were copied (docs/internals/decisions/mirror.md#topics-and-registries).
 // Thread rule: one thread at a time uses each object, and never an executor, because the calls block.
 #pragma once
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Copies the topics of Kafka, or of another Millrace's Kafka port, with every offset
-// (docs/internals/decisions/topic-mirror.md). Thread rule: that of Source.
+// (docs/internals/decisions/mirror.md#topics-and-registries). Thread rule: that of Source.
 #pragma once
 
 #include <cstdint>

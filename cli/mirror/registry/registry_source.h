@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Copies a schema registry into that of a scope, with subjects, versions, ids and settings
-// (docs/internals/decisions/topic-mirror.md). The mode IMPORT marks the copy. Thread rule: that of Source.
+// (docs/internals/decisions/mirror.md#topics-and-registries). The mode IMPORT marks the copy. Thread rule: that of
+// Source.
 #pragma once
 
 #include <functional>

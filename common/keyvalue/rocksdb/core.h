@@ -137,7 +137,8 @@ private:
 inline constexpr std::string_view kFormatKey = "format";
 inline constexpr std::string_view kFormat = "1";
 
-// A database key is a one-letter prefix followed by the caller's key (docs/formats/keyvalue.md).
+// A database key is a one-letter prefix followed by the caller's key
+// (docs/formats/metadata-store.md#the-key-value-store).
 inline constexpr char kUserKeys = 'k';
 inline std::string stored_key(std::string_view key) { return std::string{kUserKeys}.append(key); }
 // Converts the end of a range. An empty `end` maps to just past all user keys.

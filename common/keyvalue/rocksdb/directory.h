@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A store's directory (docs/formats/keyvalue.md). It holds the owner's LOCK and PID files, `db` with RocksDB's files,
-// and `restoring` during a restore. All I/O goes through RocksDB's file system interface, so that tests can inject
-// failures. Thread rule: every call blocks; use one thread of the blocking pool at a time.
+// A store's directory (docs/formats/metadata-store.md#the-key-value-store). It holds the owner's LOCK and PID files,
+// `db` with RocksDB's files, and `restoring` during a restore. All I/O goes through RocksDB's file system interface, so
+// that tests can inject failures. Thread rule: every call blocks; use one thread of the blocking pool at a time.
 #pragma once
 
 #include <rocksdb/file_system.h>

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The engine on embedded RocksDB (docs/formats/keyvalue.md). This header must not include RocksDB's headers.
+// The engine on embedded RocksDB (docs/formats/metadata-store.md#the-key-value-store). This header must not include
+// RocksDB's headers.
 #pragma once
 
 #include <memory>

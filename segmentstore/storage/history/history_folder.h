@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The documents below meta/history/<storage id>: links, questions and answers (docs/formats/storage-history.md). Each
-// name has a random part, so no name is written twice, and nothing relies on an exclusive creation.
+// The documents below meta/history/<storage id>: links, questions and answers
+// (docs/formats/storage-directory.md#the-history-of-a-storage). Each name has a random part, so no name is written
+// twice, and nothing relies on an exclusive creation.
 // Thread rule: one executor. Lifetime: the storage outlives the folder and its calls.
 #pragma once
 

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What a server or a cluster remembers of its chain of links in long-term storage (docs/formats/storage-history.md).
-// The record lies with the logs' metadata, so a copy or a rollback of those copies or rolls back the record too.
+// What a server or a cluster remembers of its chain of links in long-term storage
+// (docs/formats/storage-directory.md#the-history-of-a-storage). The record lies with the logs' metadata, so a copy or a
+// rollback of those copies or rolls back the record too.
 #pragma once
 
 #include <compare>

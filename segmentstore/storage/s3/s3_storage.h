@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Long-term storage below a prefix of an S3 bucket, with the same names as in a directory
-// (docs/formats/storage-s3.md). Requests block on threads of the storage's own, never on the executor. Unlike a
-// directory, this storage retries a failed request a few times before it reports the error.
+// (docs/formats/storage-directory.md#in-s3). Requests block on threads of the storage's own, never on the executor.
+// Unlike a directory, this storage retries a failed request a few times before it reports the error.
 // Thread rule: one executor. Lifetime: outlives its writers and calls.
 #pragma once
 

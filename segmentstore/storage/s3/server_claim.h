@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Keeps two standalone servers off one prefix, also on different machines. The object SERVER names the server that
-// uses the storage (docs/formats/storage-s3.md). A server with a copy of its data directory asks by rewriting the
-// object, and takes over only if the first one does not answer.
+// uses the storage (docs/formats/storage-directory.md#in-s3). A server with a copy of its data directory asks by
+// rewriting the object, and takes over only if the first one does not answer.
 // Thread rule: any thread but an executor's, because calls block. Lifetime: `bucket` outlives it.
 #pragma once
 

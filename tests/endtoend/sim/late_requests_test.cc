@@ -54,7 +54,7 @@ TEST(SimLateRequestsRun, ReachesEveryCallThatHasATicket) {
 // A new action must get a ticket, or a place in this list.
 TEST(KafkaGroupsActions, EachHasATicketOrNeedsNone) {
     using R = records::KafkaGroupsRequest;
-    // The last two change something; docs/internals/decisions/late-requests.md explains them.
+    // The last two change something; docs/internals/decisions/controllers.md#late-and-repeated-requests explains them.
     const std::set<int> without{R::LIST,           R::DESCRIBE,      R::FIND_TIME, R::LIST_TRANSACTIONS,
                                 R::FIND_UNENDED,   R::TERMS,         R::QUEUES,    R::FIND_ENDS,
                                 R::SUBSCRIBERS,    R::FIND_OLD_KEYS, R::TICKET,    R::TRANSACTION_TICKET,
