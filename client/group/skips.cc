@@ -60,6 +60,8 @@ Task<Result<bool>> write_skip(ClientCore& client, Replica& replica, Segment segm
     }
     const std::string note =
         skips_prefix(segment) + std::to_string(event.offset) + "~" + std::to_string(crc32c(event.payload.view()));
+    // A second command may have moved the position past the event meanwhile, and only a fresh state has its note.
+    if (!is_unread) MR_CO_TRY_VOID(co_await replica.refresh());
     bool is_new = false;
     MR_CO_TRY_VOID(co_await replica.write([&](const State& state) -> Result<Updates> {
         if (state.config.generation != generation || state.resetting)
