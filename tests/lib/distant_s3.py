@@ -24,7 +24,7 @@ class Traffic:
 
 
 class DistantHandler(Handler):
-    server: "DistantS3"
+    server: DistantS3
 
     def forward(self, body: bytes) -> tuple[int, bytes, Iterable[tuple[str, str]]]:
         s3, began = self.server, time.monotonic()

@@ -30,7 +30,7 @@ def cut(parts: list[bytes], begin: int, end: int) -> bytes | memoryview:
 
 
 class BucketHandler(Handler):
-    server: "MemoryS3"
+    server: MemoryS3
 
     def forward(self, body: bytes) -> Reply:
         path, _, fields = self.path.partition("?")
@@ -98,7 +98,7 @@ class BucketHandler(Handler):
 
 
 class MemoryHandler(DistantHandler, BucketHandler):
-    server: "MemoryS3"
+    server: MemoryS3
 
 
 class MemoryS3(DistantS3):

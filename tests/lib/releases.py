@@ -96,7 +96,11 @@ def is_part_of(expected, value):
             key in value and is_part_of(part, value[key]) for key, part in expected.items()
         )
     if isinstance(expected, list):
-        return isinstance(value, list) and len(expected) == len(value) and all(map(is_part_of, expected, value))
+        return (
+            isinstance(value, list)
+            and len(expected) == len(value)
+            and all(map(is_part_of, expected, value, strict=True))
+        )
     return expected == value
 
 

@@ -46,7 +46,7 @@ def take_over_http(worker: int) -> None:
                 connection.request("POST", f"/api/v1/queues/kafka/{GROUP}/{route}", body)
                 reply = connection.getresponse()
                 answer = json.load(reply)
-            except (OSError, http.client.HTTPException):
+            except OSError, http.client.HTTPException:
                 connection.close()
                 time.sleep(0.01)
                 continue

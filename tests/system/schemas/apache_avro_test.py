@@ -50,7 +50,7 @@ def is_close(ours, theirs):
     if isinstance(ours, dict):
         return ours.keys() == theirs.keys() and all(is_close(ours[key], theirs[key]) for key in ours)
     if isinstance(ours, list):
-        return len(ours) == len(theirs) and all(map(is_close, ours, theirs))
+        return len(ours) == len(theirs) and all(map(is_close, ours, theirs, strict=True))
     return math.isclose(ours, theirs, rel_tol=1e-6) if isinstance(ours, decimal.Decimal) else ours == theirs
 
 

@@ -213,7 +213,7 @@ class ClusterTest(ClusterCase):
                 while not ended.is_set():
                     try:
                         reply = rest.ask("registerSchema", body_of(record() | {"doc": doc}), scope="s", subject=subject)
-                    except (OSError, http.client.HTTPException):
+                    except OSError, http.client.HTTPException:
                         reply = None
                     if reply and reply.status == 200:
                         given[number].append((subject, reply.body["version"], reply.body["id"], doc))

@@ -605,7 +605,7 @@ class LedgerPortTest(SecureTest):
                     connection.sendall(struct.pack(">I", len(request)) + request)
                     # A response begins with its length, and a TLS alert with 21.
                     return connection.recv(1) == b"\0"
-            except (ConnectionError, ssl.SSLError):
+            except ConnectionError, ssl.SSLError:
                 return False
 
         self.assertTrue(is_answered(secrets.tls(secrets.issue("millrace-node"))))

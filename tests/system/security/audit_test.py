@@ -108,7 +108,7 @@ class OpenAuditTest(SystemTest):
                 for number in range(100_000):
                     rest("createScope", {"scopeName": f"{prefix}{number}"})
                     answered.add(f"{prefix}{number}")
-            except (OSError, http.client.HTTPException):
+            except OSError, http.client.HTTPException:
                 pass
 
         for life in range(2):

@@ -273,7 +273,7 @@ class StandaloneTest(SystemTest):
         try:
             probe.bind(("::1", 0))
             has_ipv6 = True
-        except (AttributeError, OSError):
+        except AttributeError, OSError:
             has_ipv6 = False
         finally:
             if probe:
