@@ -6,6 +6,9 @@ if(NOT MILLRACE_CLIENT_ONLY)
   include(${PROJECT_SOURCE_DIR}/tests/tiers.cmake)
 endif()
 
+# scripts/install-tests.sh makes this environment. A test that needs no package runs on python3 from PATH.
+set(MILLRACE_TEST_PYTHON ${PROJECT_SOURCE_DIR}/build/venv/bin/python)
+
 # Each of these makes what its tier and the earlier ones need; millrace_tests is that of the night. millrace_system_tests
 # makes what the tests of real servers need.
 add_custom_target(millrace_tests)

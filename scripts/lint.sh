@@ -17,7 +17,7 @@ shell=({client,scripts,docker,tests}/**/*.sh)
 mapfile -t cpp < <(find cli client cmake common controller proto segmentstore server tests \
     -path tests/released -prune -o \( -name '*.h' -o -name '*.cc' \) -print)
 
-PATH=$root/build/lint/bin:$root/build/node/node_modules/.bin:$PATH
+PATH=$root/build/venv/bin:$root/build/node/node_modules/.bin:$PATH
 failed=()
 check() {
     command -v "$1" >/dev/null || die "lint.sh: $1 is not installed; run scripts/install-tests.sh first."
@@ -29,10 +29,10 @@ check ruff check "${ruff_options[@]}" "${typed[@]}"
 check ruff check "${ruff_options[@]}" --ignore ANN,B023,I,PTH "${untyped[@]}"
 check ruff format "${ruff_options[@]}" --diff "${typed[@]}" "${untyped[@]}"
 # The tests call a harness that has no annotations.
-check mypy --strict --allow-untyped-calls --follow-imports=silent --cache-dir build/lint/mypy "${typed[@]}"
+check mypy --strict --allow-untyped-calls --follow-imports=silent --cache-dir build/mypy "${typed[@]}"
 check shellcheck --external-sources --source-path=SCRIPTDIR "${shell[@]}"
 check client/java/lint/run.sh
-check clang-format-19 --dry-run -Werror "${cpp[@]}"
+check clang-format-22 --dry-run -Werror "${cpp[@]}"
 # Biome looks for its settings in the current directory. There, `biome check --write` corrects the format.
 cd server/console
 check tsc

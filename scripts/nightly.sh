@@ -83,6 +83,7 @@ cd "$root"
 wanted() { [[ " ${parts[*]} " == *" $1 "* ]]; }
 export MILLRACE=$root/build/release/bin/millrace
 last_release=0627034d
+python=build/venv/bin/python
 
 # A part runs nothing itself. It lists its commands for night_runner.py, each with the variables that the part has set:
 #   check COMMAND...     a test, with a record of its own; it fails if it runs no case
@@ -144,10 +145,10 @@ night_loops() {
     prepare scripts/build.sh release millrace_tests
     three_loops
     in_slices 5 release -R '^system\.' -E 'embedding'
-    check python3 -B tests/system/server/raw_kill_loop.py 50
+    check "$python" -B tests/system/server/raw_kill_loop.py 50
     prepare scripts/build.sh tsan millrace
-    TEST_TIER=night check scripts/with_sanitizer.sh tsan /usr/bin/python3 -B tests/system/server/loops_test.py LoopsTest
-    MILLRACE_EVENT_LOOPS=8 may_skip python3 -uB tests/system/cluster/cluster_kill_loop.py 50
+    TEST_TIER=night check scripts/with_sanitizer.sh tsan "$python" -B tests/system/server/loops_test.py LoopsTest
+    MILLRACE_EVENT_LOOPS=8 may_skip "$python" -uB tests/system/cluster/cluster_kill_loop.py 50
 }
 night_ports() {
     local preset test
@@ -157,16 +158,16 @@ night_ports() {
     for preset in tsan asan; do
         prepare scripts/build.sh "$preset" millrace
         for test in kafka/{kcat,groups,cleaner} server/http_events; do
-            check scripts/with_sanitizer.sh "$preset" /usr/bin/python3 -B "tests/system/${test}_test.py"
+            check scripts/with_sanitizer.sh "$preset" "$python" -B "tests/system/${test}_test.py"
         done
         for test in transactions elastic queues; do
-            check scripts/with_sanitizer.sh "$preset" build/schemas/bin/python -B "tests/system/kafka/${test}_test.py"
+            check scripts/with_sanitizer.sh "$preset" "$python" -B "tests/system/kafka/${test}_test.py"
         done
     done
     # A mirror crashes under the thread sanitizer, which does not know the C11 threads of librdkafka.
-    check scripts/with_sanitizer.sh tsan build/schemas/bin/python -B tests/system/kafka/rosters_test.py RostersTest
+    check scripts/with_sanitizer.sh tsan "$python" -B tests/system/kafka/rosters_test.py RostersTest
     for test in rosters mirror; do
-        check scripts/with_sanitizer.sh asan build/schemas/bin/python -B "tests/system/kafka/${test}_test.py"
+        check scripts/with_sanitizer.sh asan "$python" -B "tests/system/kafka/${test}_test.py"
     done
 }
 night_model() {
@@ -183,7 +184,7 @@ night_workloads() {
     prepare scripts/build.sh release millrace_container_compaction_test
     check build/release/segmentstore/container/millrace_container_compaction_test --gtest_also_run_disabled_tests --gtest_filter='*AYearOfSensors'
     prepare scripts/build.sh release millrace
-    COMPACTION_WINDOWS=400 check python3 -B tests/system/server/compaction_test.py
+    COMPACTION_WINDOWS=400 check "$python" -B tests/system/server/compaction_test.py
 }
 night_cluster_seeds() {
     local offset
@@ -195,119 +196,118 @@ night_images() { check scripts/crash_images.sh 100000; }
 night_fuzz() {
     check scripts/fuzz.sh 2
     prepare scripts/build.sh release millrace_kafka_codec_peer
-    TEST_TIER=night check python3 -B tests/system/kafka/codec_test.py
+    TEST_TIER=night check "$python" -B tests/system/kafka/codec_test.py
 }
 night_arm() { check scripts/test_arm.sh; }
 night_kills() {
     prepare scripts/build.sh release millrace_tests
-    check python3 -B tests/system/server/kill_loop.py 30
-    check python3 -B tests/system/server/raw_kill_loop.py 200
-    TEST_TIER=night SLOW_DISK=$root/build/release/tests/system/libmillrace_slow_disk.so check python3 -B tests/system/cluster/repair_test.py
-    TEST_TIER=night check python3 -B tests/system/cluster/addresses_test.py
-    TEST_TIER=night check python3 -B tests/system/cluster/copies_test.py
-    TEST_TIER=night check python3 -B tests/system/clients/enricher_test.py
-    TABLE_KILLS=200 check python3 -B tests/system/server/table_recovery_test.py -k kills
-    check python3 -B tests/system/server/controller_kill_loop.py 200
+    check "$python" -B tests/system/server/kill_loop.py 30
+    check "$python" -B tests/system/server/raw_kill_loop.py 200
+    TEST_TIER=night SLOW_DISK=$root/build/release/tests/system/libmillrace_slow_disk.so check "$python" -B tests/system/cluster/repair_test.py
+    TEST_TIER=night check "$python" -B tests/system/cluster/addresses_test.py
+    TEST_TIER=night check "$python" -B tests/system/cluster/copies_test.py
+    TEST_TIER=night check "$python" -B tests/system/clients/enricher_test.py
+    TABLE_KILLS=200 check "$python" -B tests/system/server/table_recovery_test.py -k kills
+    check "$python" -B tests/system/server/controller_kill_loop.py 200
 }
 night_cluster() {
     prepare scripts/build.sh release millrace millrace_check_history
-    may_skip python3 -uB tests/system/cluster/cluster_kill_loop.py 50
-    CLUSTER_LOG=bookkeeper may_skip python3 -uB tests/system/cluster/cluster_kill_loop.py 20
-    CLUSTER_LOG=bookkeeper check python3 -B tests/system/cluster/cluster_test.py
-    TEST_TIER=night check python3 -B tests/system/cluster/idle_test.py
-    CONTAINERS=1024 check python3 -B tests/system/cluster/many_containers_test.py
+    may_skip "$python" -uB tests/system/cluster/cluster_kill_loop.py 50
+    CLUSTER_LOG=bookkeeper may_skip "$python" -uB tests/system/cluster/cluster_kill_loop.py 20
+    CLUSTER_LOG=bookkeeper check "$python" -B tests/system/cluster/cluster_test.py
+    TEST_TIER=night check "$python" -B tests/system/cluster/idle_test.py
+    CONTAINERS=1024 check "$python" -B tests/system/cluster/many_containers_test.py
 }
 night_partitions() {
     prepare scripts/build.sh release millrace millrace_check_history millrace_shifted_clock
-    may_skip python3 -uB tests/system/cluster/cluster_partitions.py --rounds 2
-    may_skip python3 -uB tests/system/cluster/cluster_partitions.py --session 4 --hurry
+    may_skip "$python" -uB tests/system/cluster/cluster_partitions.py --rounds 2
+    may_skip "$python" -uB tests/system/cluster/cluster_partitions.py --session 4 --hurry
 }
 night_remedies() {
     prepare install_packages "packages that take snapshots" install-remedies.log btrfs-progs
     prepare scripts/build.sh release millrace millrace_slow_disk
     export TEST_TIER=night SLOW_DISK=$root/build/release/tests/system/libmillrace_slow_disk.so
-    may_skip python3 -uB tests/system/remedies/recovery_test.py -v
-    may_skip python3 -uB tests/system/remedies/nodes_test.py -v
-    may_skip python3 -uB tests/system/remedies/damage_test.py -v
-    may_skip python3 -uB tests/system/remedies/restore_test.py -v
-    may_skip python3 -uB tests/system/server/backup_test.py -v
-    may_skip python3 -uB tests/system/remedies/rot_test.py -v
-    may_skip python3 -uB tests/system/remedies/server_test.py -v
+    may_skip "$python" -uB tests/system/remedies/recovery_test.py -v
+    may_skip "$python" -uB tests/system/remedies/nodes_test.py -v
+    may_skip "$python" -uB tests/system/remedies/damage_test.py -v
+    may_skip "$python" -uB tests/system/remedies/restore_test.py -v
+    may_skip "$python" -uB tests/system/server/backup_test.py -v
+    may_skip "$python" -uB tests/system/remedies/rot_test.py -v
+    may_skip "$python" -uB tests/system/remedies/server_test.py -v
     local program
     for program in remedies/{recovery,nodes,damage,restore} cluster/repair; do
-        REMEDY_ON=topic may_skip python3 -uB "tests/system/${program}_test.py" -v
+        REMEDY_ON=topic may_skip "$python" -uB "tests/system/${program}_test.py" -v
     done
     # One of its cases runs only in the part "upgrade". Under may_skip, that would count for this whole part.
-    REMEDY_ON=topic check python3 -B tests/system/cluster/copies_test.py
+    REMEDY_ON=topic check "$python" -B tests/system/cluster/copies_test.py
 }
 night_zones() {
     prepare scripts/build.sh release millrace millrace_check_history millrace_sim_moves_test
-    check python3 -B tests/system/cluster/zone_loss.py
+    check "$python" -B tests/system/cluster/zone_loss.py
     MILLRACE_SIM_NODES=100 check build/release/tests/endtoend/sim/millrace_sim_moves_test --gtest_filter='*AGrownCluster*'
 }
 night_failover() {
     prepare scripts/build.sh release millrace millrace_check_history
-    may_skip python3 -uB tests/bench/failover_bench.py build kill kill-leader silent silent-quorum
-    check python3 -B tests/bench/failover_bench.py build pravega-restart --rounds 3
+    may_skip "$python" -uB tests/bench/failover_bench.py build kill kill-leader silent silent-quorum
+    check "$python" -B tests/bench/failover_bench.py build pravega-restart --rounds 3
 }
 night_calm() {
     prepare scripts/build.sh release millrace millrace_check_history millrace_slow_disk
-    check python3 -B tests/system/cluster/cluster_calm.py
+    check "$python" -B tests/system/cluster/cluster_calm.py
 }
 night_memory() {
     prepare scripts/build.sh release millrace
-    TEST_TIER=night may_skip python3 -uB tests/system/server/memory_test.py -v
+    TEST_TIER=night may_skip "$python" -uB tests/system/server/memory_test.py -v
 }
 night_soak() {
     prepare scripts/build.sh release millrace millrace_check_history
-    check python3 -B tests/bench/cluster_soak.py build/soak --minutes 30
+    check "$python" -B tests/bench/cluster_soak.py build/soak --minutes 30
     prepare scripts/build.sh release millrace_year_bench
-    check python3 -B tests/bench/year_bench.py build
+    check "$python" -B tests/bench/year_bench.py build
 }
 night_large() {
     prepare scripts/build.sh release millrace
-    TEST_TIER=night check python3 -B tests/system/server/merge_test.py
-    TEST_TIER=night check python3 -B tests/system/cli/atomic_write_test.py
+    TEST_TIER=night check "$python" -B tests/system/server/merge_test.py
+    TEST_TIER=night check "$python" -B tests/system/cli/atomic_write_test.py
 }
 night_java() {
     prepare scripts/build.sh release millrace millrace_check_history millrace_format_peer
     export CHECK_HISTORY=$root/build/release/tests/history/millrace_check_history JAVA_CASES_BUILD=$root/build/release/java
-    JAVA_CASES_EVENTS=100000 JAVA_CASES_KILLS=5 JAVA_CASES_STOP=40 check python3 -B tests/system/clients/java_test.py
-    check python3 -B tests/system/clients/cluster_clients_test.py
+    JAVA_CASES_EVENTS=100000 JAVA_CASES_KILLS=5 JAVA_CASES_STOP=40 check "$python" -B tests/system/clients/java_test.py
+    check "$python" -B tests/system/clients/cluster_clients_test.py
 }
 night_java_client() {
     prepare scripts/build.sh release millrace millrace_check_history millrace_group_enricher
     export JAVA_CLIENT_BUILD=$root/build/release/java-client
     check eval "mvn -q -B -f client/java -Dmillrace.build=${JAVA_CLIENT_BUILD@Q} -Dfuzz.rounds=200000 -Dfuzz.seed=\$RANDOM test"
-    TEST_TIER=night check python3 -B tests/system/clients/java_client_test.py
+    TEST_TIER=night check "$python" -B tests/system/clients/java_client_test.py
 }
 night_flink() {
     prepare scripts/build.sh release millrace
     for version in 1.20 2.3; do
-        FLINK_VERSION=$version TEST_TIER=night check python3 -B tests/system/clients/flink_connector_test.py
+        FLINK_VERSION=$version TEST_TIER=night check "$python" -B tests/system/clients/flink_connector_test.py
         FLINK_VERSION=$version check scripts/quickstart.sh --flink
     done
-    FLINK_VERSION=2.3 TEST_TIER=night check python3 -B tests/system/clients/flink_outside_test.py
+    FLINK_VERSION=2.3 TEST_TIER=night check "$python" -B tests/system/clients/flink_outside_test.py
 }
 night_kafka() {
-    # Debian's Go is too old for sarama.
-    command -v go >/dev/null || prepare say "kafka: skipped: sarama needs Go 1.26 or later"
+    command -v go >/dev/null || prepare say "kafka: skipped: sarama needs Go 1.27 or later"
     prepare scripts/build.sh release millrace
     CGO_ENABLED=0 prepare go build -C tests/system/kafka/sarama -o "$root/build/kafka-clients/sarama"
     CGO_ENABLED=0 prepare go build -C tests/system/kafka/kafka-go -o "$root/build/kafka-go/reader"
     CGO_ENABLED=0 prepare go build -C tests/system/kafka/franz_scram -o "$root/build/kafka-clients/franz-scram"
     prepare npm install --prefix build/kafka-clients --loglevel=error --no-audit --no-fund --ignore-scripts kafkajs@2.2.4
     export TEST_TIER=night JAVA_CLIENT_BUILD=$root/build/release/java-client
-    for test in records security streams tools failover elastic elastic_clients oracle histories ends habits whole_topics retention deletion page stale_leader; do check build/schemas/bin/python -B "tests/system/kafka/${test}_test.py"; done
-    check python3 -B tests/system/cluster/cluster_script_test.py -k kafka
+    for test in records security streams tools failover elastic elastic_clients oracle histories ends habits whole_topics retention deletion page stale_leader; do check "$python" -B "tests/system/kafka/${test}_test.py"; done
+    check "$python" -B tests/system/cluster/cluster_script_test.py -k kafka
 }
 
 night_s3() {
     prepare scripts/build.sh release millrace millrace_check_history
-    for server in swift moto; do S3_SERVER=$server S3_MIB=256 check python3 -B tests/system/server/s3_test.py; done
+    for server in swift moto; do S3_SERVER=$server S3_MIB=256 check "$python" -B tests/system/server/s3_test.py; done
 }
 night_queues() {
-    command -v go >/dev/null || prepare say "queues: skipped: franz-go needs Go 1.26 or later"
+    command -v go >/dev/null || prepare say "queues: skipped: franz-go needs Go 1.27 or later"
     prepare scripts/build.sh release millrace
     CGO_ENABLED=0 prepare go build -C tests/system/kafka/franz_share -o "$root/build/kafka-clients/franz-share"
     CGO_ENABLED=0 prepare go build -C tests/system/kafka/franz_group -o "$root/build/kafka-clients/franz-group"
@@ -315,47 +315,45 @@ night_queues() {
     for version in 1.21.0 1.22.0; do
         CGO_ENABLED=0 prepare go build -C tests/system/kafka/franz_share -modfile "v$version.mod" -o "$root/build/kafka-clients/franz-poller-$version" ./poller
     done
-    for version in 2.15.0 2.16.2; do
-        prepare build/schemas/bin/python -m pip install --quiet --upgrade --no-deps --only-binary :all: --target "build/kafka-clients/confluent-$version" "confluent-kafka==$version"
-    done
-    for test in queues work_faults share_clients share_histories rosters; do TEST_TIER=night check build/schemas/bin/python -B "tests/system/kafka/${test}_test.py"; done
+    prepare "$python" -m pip --python /usr/bin/python3 install --quiet --upgrade --no-deps --only-binary :all: --target build/kafka-clients/confluent-2.15.0 confluent-kafka==2.15.0
+    for test in queues work_faults share_clients share_histories rosters; do TEST_TIER=night check "$python" -B "tests/system/kafka/${test}_test.py"; done
 }
 night_estate() {
     prepare scripts/build.sh release millrace
-    check python3 -B tests/system/kafka/crowds_test.py
-    ESTATE_TOPICS=2000 ESTATE_LOOPS=15 check build/schemas/bin/python -B tests/system/kafka/estate_test.py
-    ESTATE_TOPICS=800 ESTATE_LOOPS=15 ESTATE_MEMORY_MIB=512 may_skip build/schemas/bin/python -uB tests/system/kafka/estate_test.py -v
+    check "$python" -B tests/system/kafka/crowds_test.py
+    ESTATE_TOPICS=2000 ESTATE_LOOPS=15 check "$python" -B tests/system/kafka/estate_test.py
+    ESTATE_TOPICS=800 ESTATE_LOOPS=15 ESTATE_MEMORY_MIB=512 may_skip "$python" -uB tests/system/kafka/estate_test.py -v
 }
 night_kafka_programs() {
     prepare scripts/build.sh release millrace
-    for test in compaction streams flink spark copiers streams_once flink_once iceberg prefixes; do check build/schemas/bin/python -B "tests/system/kafka/programs/${test}_test.py"; done
-    for test in programs/restore mirror mirror_gaps mirror_kafka4 move_in; do TEST_TIER=night check build/schemas/bin/python -B "tests/system/kafka/${test}_test.py"; done
-    may_skip build/schemas/bin/python -uB tests/system/kafka/programs/debezium_test.py -v
+    for test in compaction streams flink spark copiers streams_once flink_once iceberg prefixes; do check "$python" -B "tests/system/kafka/programs/${test}_test.py"; done
+    for test in programs/restore mirror mirror_gaps mirror_kafka4 move_in; do TEST_TIER=night check "$python" -B "tests/system/kafka/${test}_test.py"; done
+    may_skip "$python" -uB tests/system/kafka/programs/debezium_test.py -v
 }
 night_erasure() {
     prepare scripts/build.sh release millrace
-    check python3 -B tests/system/server/erasure_test.py
-    GROWTH_SIZES=1,10 GROWTH_KILLS=50 check python3 -B tests/system/server/growth_test.py
-    check python3 -B tests/system/packaging/released_test.py ClusterSheddingTest
-    may_skip python3 -uB tests/system/server/full_disk_test.py -v CompactedTopicTest SharedObjectsTest SharedDirectoryTest
+    check "$python" -B tests/system/server/erasure_test.py
+    GROWTH_SIZES=1,10 GROWTH_KILLS=50 check "$python" -B tests/system/server/growth_test.py
+    check "$python" -B tests/system/packaging/released_test.py ClusterSheddingTest
+    may_skip "$python" -uB tests/system/server/full_disk_test.py -v CompactedTopicTest SharedObjectsTest SharedDirectoryTest
 }
 night_epochs() {
     prepare scripts/build.sh release millrace
-    HISTORY_EPOCHS=${1:-50000} check python3 -B tests/system/server/history_test.py LongHistoryTest
-    HISTORY_EPOCHS=7000 check python3 -B tests/system/server/history_test.py HistoryTest ClusterHistoryTest
+    HISTORY_EPOCHS=${1:-50000} check "$python" -B tests/system/server/history_test.py LongHistoryTest
+    HISTORY_EPOCHS=7000 check "$python" -B tests/system/server/history_test.py HistoryTest ClusterHistoryTest
 }
 night_million() { night_epochs 1000000; }
 night_security() {
     prepare scripts/build.sh release millrace
     export TEST_TIER=night JAVA_CASES_BUILD=$root/build/release/java
-    check python3 -B tests/system/security/secure_clients_test.py
-    check python3 -B tests/system/clients/registry_test.py
-    check /usr/bin/python3 -B tests/system/packaging/compose_local_test.py
-    check python3 -B tests/system/cluster/cluster_script_test.py -k security
+    check "$python" -B tests/system/security/secure_clients_test.py
+    check "$python" -B tests/system/clients/registry_test.py
+    check "$python" -B tests/system/packaging/compose_local_test.py
+    check "$python" -B tests/system/cluster/cluster_script_test.py -k security
 }
 night_console() {
     prepare scripts/build.sh release millrace
-    TEST_TIER=night check /usr/bin/python3 -B tests/system/server/console_test.py
+    TEST_TIER=night check "$python" -B tests/system/server/console_test.py
 }
 night_http() {
     prepare scripts/build.sh release millrace millrace_check_history millrace_events_test
@@ -363,29 +361,29 @@ night_http() {
     # Installing Debian's package would start a server, so only unpack it.
     [[ -x build/nginx/usr/sbin/nginx ]] ||
         prepare eval 'mkdir -p build/nginx && cd build/nginx && apt-get download -qq nginx && dpkg-deb --extract nginx_*.deb .'
-    check /usr/bin/python3 -B tests/system/server/http_proxy_test.py
-    TEST_TIER=night check python3 -B tests/system/server/watching_test.py
-    HTTP_KILLS=50 check /usr/bin/python3 -B tests/system/server/http_faults_test.py
-    HTTP_KILLS=20 HTTP_CLUSTER=1 check /usr/bin/python3 -B tests/system/server/http_faults_test.py
-    HTTP_SEGMENTS=9900 check /usr/bin/python3 -B tests/system/server/http_faults_test.py
+    check "$python" -B tests/system/server/http_proxy_test.py
+    TEST_TIER=night check "$python" -B tests/system/server/watching_test.py
+    HTTP_KILLS=50 check "$python" -B tests/system/server/http_faults_test.py
+    HTTP_KILLS=20 HTTP_CLUSTER=1 check "$python" -B tests/system/server/http_faults_test.py
+    HTTP_SEGMENTS=9900 check "$python" -B tests/system/server/http_faults_test.py
 }
 night_schemas() {
     prepare scripts/build.sh release millrace
     export SCHEMAS_LONG=1 AVRO_SEEDS=1-100
-    for test in registry apache_avro tools; do check build/schemas/bin/python -B "tests/system/schemas/${test}_test.py"; done
-    TEST_TIER=night check build/schemas/bin/python -B tests/system/schemas/avro_values_test.py
-    TEST_TIER=night check build/schemas/bin/python -B tests/system/schemas/avro_spellings_test.py
-    TEST_TIER=night check build/schemas/bin/python -B tests/system/schemas/protocol_test.py
-    TEST_TIER=night check build/schemas/bin/python -B tests/system/schemas/protobuf_test.py
+    for test in registry apache_avro tools; do check "$python" -B "tests/system/schemas/${test}_test.py"; done
+    TEST_TIER=night check "$python" -B tests/system/schemas/avro_values_test.py
+    TEST_TIER=night check "$python" -B tests/system/schemas/avro_spellings_test.py
+    TEST_TIER=night check "$python" -B tests/system/schemas/protocol_test.py
+    TEST_TIER=night check "$python" -B tests/system/schemas/protobuf_test.py
     prepare scripts/build.sh release millrace_schema_test
     TEST_TIER=night check build/release/common/schema/millrace_schema_test --gtest_brief=1
 }
 night_mirror() {
     prepare scripts/build.sh release millrace
     export TEST_TIER=night
-    check /usr/bin/python3 -B tests/system/mirror/streams_test.py
-    check python3 -B tests/system/mirror/flink_test.py
-    may_skip python3 -uB tests/system/mirror/pravega_test.py -v
+    check "$python" -B tests/system/mirror/streams_test.py
+    check "$python" -B tests/system/mirror/flink_test.py
+    may_skip "$python" -uB tests/system/mirror/pravega_test.py -v
 }
 night_upgrade() {
     local older=$root/build/older-$last_release
@@ -395,22 +393,22 @@ night_upgrade() {
         prepare eval "mkdir -p ${older@Q} && git archive $last_release | tar -x -C ${older@Q}"
         prepare "$older/scripts/build.sh" release millrace
     fi
-    check python3 -B tests/system/cluster/moves_test.py RollingUpgradeTest
-    check python3 -B tests/system/packaging/released_test.py ClusterRollTest
-    check python3 -B tests/system/cluster/idle_test.py RollTest
-    check /usr/bin/python3 -B tests/system/mirror/streams_test.py OlderSourceTest
-    check build/schemas/bin/python -B tests/system/kafka/upgrade_test.py
-    TEST_TIER=second check /usr/bin/python3 -B tests/system/kafka/listeners_test.py ClusterTest
-    TEST_TIER=night check python3 -B tests/system/cluster/copies_test.py -k released
+    check "$python" -B tests/system/cluster/moves_test.py RollingUpgradeTest
+    check "$python" -B tests/system/packaging/released_test.py ClusterRollTest
+    check "$python" -B tests/system/cluster/idle_test.py RollTest
+    check "$python" -B tests/system/mirror/streams_test.py OlderSourceTest
+    check "$python" -B tests/system/kafka/upgrade_test.py
+    TEST_TIER=second check "$python" -B tests/system/kafka/listeners_test.py ClusterTest
+    TEST_TIER=night check "$python" -B tests/system/cluster/copies_test.py -k released
 }
 night_compose() {
     prepare scripts/build.sh release millrace
-    IMAGE_FROM_SOURCE=1 may_skip python3 -uB tests/system/packaging/compose_test.py -v
+    IMAGE_FROM_SOURCE=1 may_skip "$python" -uB tests/system/packaging/compose_test.py -v
 }
 night_kubernetes() {
     prepare install_packages "packages that isolate pods" install-kubernetes.log bubblewrap
     prepare scripts/build.sh release millrace millrace_check_history
-    may_skip /usr/bin/python3 -uB tests/system/packaging/kubernetes_pods_test.py -v
+    may_skip "$python" -uB tests/system/packaging/kubernetes_pods_test.py -v
 }
 night_machines() {
     prepare install_packages "packages that make machines" install-machines.log debootstrap systemd-container
@@ -421,7 +419,7 @@ night_machines() {
     check tests/system/packaging/tarball.sh trixie
     # This tests the packages too, and the page needs them fresh.
     prepare tests/system/packaging/debian_packages.sh
-    check python3 -B tests/system/packaging/cluster_page.py build/release/packages
+    check "$python" -B tests/system/packaging/cluster_page.py build/release/packages
 }
 
 inherited=$(env)

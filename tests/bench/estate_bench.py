@@ -25,8 +25,8 @@ def main() -> None:
     parser.add_argument("--loops", type=positive, help="default: that of the server")
     arguments = parser.parse()
     # Only this interpreter has confluent-kafka, which the loads import.
-    if Path(sys.prefix).resolve() != (ROOT / "build/schemas").resolve():
-        os.execv(ROOT / "build/schemas/bin/python", [ROOT / "build/schemas/bin/python", "-B", *sys.argv])
+    if Path(sys.prefix).resolve() != (ROOT / "build/venv").resolve():
+        os.execv(ROOT / "build/venv/bin/python", [ROOT / "build/venv/bin/python", "-B", *sys.argv])
     from estate_loads import Run
 
     figures = Figures(arguments.json)

@@ -111,7 +111,7 @@ class Run(QueueCase):
         costs = {}
         for name, command in (
             ("C++", [load_program("queue_drain"), self.controller]),
-            ("Kafka", [kafka.installed("schemas/bin/python"), "-c", SHARE_CONSUMER, self.brokers]),
+            ("Kafka", [kafka.installed("venv/bin/python"), "-c", SHARE_CONSUMER, self.brokers]),
         ):
             self.create_queue(name.strip("+"), "--order", "none")
             before = cpu_seconds(server.process.pid) + sum(os.times()[2:4])

@@ -9,7 +9,6 @@ target_link_libraries(millrace_check_history PRIVATE millrace_history)
 add_dependencies(millrace_system_tests millrace_check_history)
 millrace_test(history SOURCES check_test.cc format_test.cc USES history base LABELS unit second)
 
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
-add_test(NAME history.command COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/command_test.py
+add_test(NAME history.command COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/command_test.py
   $<TARGET_FILE:millrace_check_history> ${CMAKE_SOURCE_DIR}/docs/formats/history.md)
 set_tests_properties(history.command PROPERTIES LABELS unit TIMEOUT 60)

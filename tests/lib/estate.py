@@ -1,8 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Three nodes with many topics of ten partitions, five idle groups for two topics, and the teams that use them.
-
-This module needs confluent-kafka, so run its users with build/schemas/bin/python.
-"""
+"""Three nodes with many topics of ten partitions, five idle groups for two topics, and the teams that use them."""
 
 import collections
 import contextlib

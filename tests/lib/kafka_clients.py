@@ -9,7 +9,6 @@ defaults. It ends cleanly when its input ends, and prints lines of JSON with a `
   Java, confluent-kafka and franz-go also print `added` and `revoked`, with the time in milliseconds as `at`.
 
 Keys, values and the values of headers are hexadecimal or null. The timestamp identifies a record.
-This module needs confluent-kafka, so run its users with build/schemas/bin/python.
 """
 
 import collections

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A cluster that loses its nodes under a program of Kafka's ecosystem. Needs the Python of build/schemas."""
+"""A cluster that loses its nodes under a program of Kafka's ecosystem."""
 
 import contextlib
 import json

@@ -8,12 +8,9 @@ import subprocess
 import unittest
 from pathlib import Path
 
-from lib import ROOT
+import yaml
 
-try:
-    import yaml
-except ImportError:
-    yaml = None
+from lib import ROOT
 
 MANIFESTS = ROOT / "docker/kubernetes"
 PAGE = (ROOT / "docs/operate/kubernetes.md").read_text()
@@ -22,7 +19,7 @@ ON_S3, ON_VOLUME, ONE_MACHINE, FOUR_NODES = re.findall(r"```yaml\n(.*?)```", PAG
 
 PINNED = ROOT / "build/kustomize/bin/kustomize"
 KUSTOMIZE = (PINNED, "build") if PINNED.exists() else shutil.which("kubectl") and ("kubectl", "kustomize")
-needs_kustomize = unittest.skipUnless(yaml and KUSTOMIZE, "needs python3-yaml, and kustomize or kubectl")
+needs_kustomize = unittest.skipUnless(KUSTOMIZE, "needs kustomize or kubectl")
 
 
 def render(directory):

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Four of Kafka's clients read one partition to its end. Needs the Python of build/schemas.
+"""Four of Kafka's clients read one partition to its end.
 
 A reader's program takes each Reading as a line, and answers with a line of JSON. That has the `records` with all that
 the client shows of them, and either the client's last `position` or the kind of its `error`.

@@ -9,7 +9,7 @@ from lib import ROOT
 from lib.crashes import serve_crashes
 from lib.harness import PATIENCE_S
 
-PYTHON = ROOT / "build/python/bin/python"
+PYTHON = ROOT / "build/pravega-client/bin/python"
 SERVER_OPTIONS = ("--retention-period-seconds", "1s")
 needs_python_client = unittest.skipUnless(PYTHON.exists(), "needs the Python client: run scripts/install-tests.sh")
 CASE_S = 240

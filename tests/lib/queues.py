@@ -69,7 +69,7 @@ class QueueCase(KafkaCase):
         elif kind == "franz":
             command = [installed("kafka-clients/franz-share")]
         else:
-            command, more = [installed("schemas/bin/python"), "-B", PROGRAMS / "share_workers.py"], (kind,)
+            command, more = [installed("venv/bin/python"), "-B", PROGRAMS / "share_workers.py"], (kind,)
         words = (self.http if kind == "http" else self.brokers, group, "jobs", count, work_ms, slow_ms, *more)
         return self.program(f"{kind}-{next(self.names)}", [*command, *map(str, words)])
 

@@ -23,7 +23,7 @@ from local_cluster.maven import libraries
 
 PROGRAMS = ROOT / "tests/system/kafka"
 # franz-go before 1.22.1 sends its verdicts on a second connection.
-CLIENTS = ("java-4.1.0", "java", "confluent-2.15.0", "confluent-2.16.2", "franz-1.21.0", "franz-1.22.0", "franz")
+CLIENTS = ("java-4.1.0", "java", "confluent-2.15.0", "confluent", "franz-1.21.0", "franz-1.22.0", "franz")
 
 
 def command_of(client: str) -> list[str]:
@@ -32,8 +32,12 @@ def command_of(client: str) -> list[str]:
     if kind == "franz":
         return [str(installed("kafka-clients/" + client.replace("franz", "franz-poller")))]
     if kind == "confluent":
+        script = str(PROGRAMS / "share_poller.py")
+        if not version:
+            return [sys.executable, "-B", script]
+        # The older release has no wheel for the tests' Python.
         library = installed(f"kafka-clients/{client}")
-        return ["env", f"PYTHONPATH={library}", sys.executable, "-B", str(PROGRAMS / "share_poller.py")]
+        return ["env", f"PYTHONPATH={library}", "/usr/bin/python3", "-B", script]
     source = PROGRAMS / "java/SharePoller.java"
     if not version:
         return java(source)

@@ -48,7 +48,7 @@ class S3Server:
             command = ["/usr/bin/python3", "-B", f"{ROOT}/docker/swift_s3.py", f"{directory}/swift", "--bucket", BUCKET]
             command += swift_options
         else:
-            command = [f"{ROOT}/build/moto/bin/python", "-c", MOTO]
+            command = [f"{ROOT}/build/venv/bin/python", "-c", MOTO]
         self.process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env={**os.environ, **KEYS})
 
     def wait_until_ready(self):

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Takes a topic through the same seeded steps on several brokers. Needs the Python of build/schemas.
+"""Takes a topic through the same seeded steps on several brokers.
 
 A broker cleans, expires and writes markers in its own time, so each step waits until its effect is complete.
 """

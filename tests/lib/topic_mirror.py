@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Mirrors of topics, and librdkafka's view of both sides. Needs the Python of build/schemas."""
+"""Mirrors of topics, and librdkafka's view of both sides."""
 
 import contextlib
 import signal

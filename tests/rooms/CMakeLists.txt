@@ -2,8 +2,7 @@
 #
 # Checks dependencies: reads the sources, and fails if a room uses a header, a library or a system call that it may not
 # use. The link tests (cmake/MillraceRoom.cmake) check the same with the linker.
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
-add_test(NAME rooms.sources COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/rooms_test.py)
+add_test(NAME rooms.sources COMMAND python3 ${CMAKE_CURRENT_SOURCE_DIR}/rooms_test.py)
 set_tests_properties(rooms.sources PROPERTIES LABELS unit TIMEOUT 60)
-add_test(NAME rooms.changes COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/changes_test.py)
+add_test(NAME rooms.changes COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/changes_test.py)
 set_tests_properties(rooms.changes PROPERTIES LABELS unit TIMEOUT 60)

@@ -9,6 +9,5 @@ millrace_library(sim
 millrace_test(sim SOURCES faults_test.cc seeded_run_test.cc sim_test.cc USES sim telemetry LABELS sim second)
 add_subdirectory(rpc)
 
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
-add_test(NAME sim.probe_names COMMAND ${Python3_EXECUTABLE} ${CMAKE_SOURCE_DIR}/scripts/probes.py --check)
+add_test(NAME sim.probe_names COMMAND python3 ${CMAKE_SOURCE_DIR}/scripts/probes.py --check)
 set_tests_properties(sim.probe_names PROPERTIES LABELS unit)

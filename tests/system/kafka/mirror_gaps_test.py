@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A mirror doubts a gap in a compacted topic only if it was away for too long. Run it with build/schemas/bin/python.
+"""A mirror doubts a gap in a compacted topic only if it was away for too long.
 
 These cases sleep, because the time itself must pass.
 """

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""`millrace mirror` copies the topics, groups and schemas of another Millrace. Run it with build/schemas/bin/python."""
+"""`millrace mirror` copies the topics, groups and schemas of another Millrace."""
 
 import json
 import os

@@ -4,7 +4,6 @@
 Volumes become directories, and all services share 127.0.0.1. compose_test.py covers the image and the network.
 """
 
-import importlib.util
 import os
 import re
 import shutil
@@ -12,6 +11,8 @@ import subprocess
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+
+import yaml
 
 from lib import ROOT, raw_zookeeper, tiers
 from lib.harness import MILLRACE, PATIENCE_S, Result, SystemTest, reserve_port, run, wait_for
@@ -30,12 +31,9 @@ def blocks_of(heading):
 
 
 @needs_zookeeper
-@unittest.skipUnless(importlib.util.find_spec("yaml"), "needs Debian's package python3-yaml")
 class LocalComposeTest(SystemTest):
     def load(self, files, variables):
         """Returns the services. Later files add only variables to the nodes."""
-        import yaml
-
         services = {}
         for file in files:
             text = (DOCKER / file).read_text()

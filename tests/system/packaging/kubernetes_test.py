@@ -27,10 +27,9 @@ from lib.manifests import (
     selects,
 )
 
-VALIDATE = ROOT / "build/kubernetes-validate/bin/kubernetes-validate"
-needs_validate = unittest.skipUnless(VALIDATE.exists(), "needs kubernetes-validate; see scripts/install-tests.sh")
+VALIDATE = ROOT / "build/venv/bin/kubernetes-validate"
 # The oldest version that the page promises, and the newest that kubernetes-validate knows.
-OLDEST, NEWEST = "1.31", "1.34"
+OLDEST, NEWEST = "1.31", "1.37"
 WITH_KAFKA = "components: [../millrace/docker/kubernetes/kafka]\n"
 
 
@@ -42,7 +41,6 @@ class ManifestsTest(SystemTest):
         # It only warns about an object whose kind or version it does not know.
         self.assertEqual((done.returncode, "WARN" in done.stdout), (0, False), done.stdout)
 
-    @needs_validate
     def test_the_plain_files_fit_the_schemas(self):
         files = [file for file in (MANIFESTS / "base").iterdir() if file.name != "kustomization.yaml"]
         self.validate(OLDEST, *map(Path.read_text, files))
@@ -50,7 +48,6 @@ class ManifestsTest(SystemTest):
         with self.assertRaisesRegex(AssertionError, "minReadySecond"):
             self.validate(OLDEST, misspelled)
 
-    @needs_validate
     @needs_kustomize
     def test_the_overlays_fit_the_schemas(self):
         texts = [render(MANIFESTS / "base"), render(MANIFESTS / "s3"), render_overlay(self.directory, ON_S3)]
@@ -114,7 +111,6 @@ class ManifestsTest(SystemTest):
         clients = objects["NetworkPolicy", "millrace"]["spec"]["ingress"][0]["ports"]
         self.assertLessEqual({9090, 9092}, {each["port"] for each in clients})
 
-    @needs_validate
     @needs_kustomize
     def test_each_node_advertises_the_port_of_its_own_service_outside(self):
         (components,) = re.findall(r"(?m)^    (components: .*kafka-outside.*)", PAGE)

@@ -10,9 +10,10 @@ import re
 import shutil
 import subprocess
 import textwrap
-import unittest
 from pathlib import Path
 from unittest import mock
+
+import yaml
 
 from lib import ROOT, tiers
 from lib.harness import SystemTest, run, wait_for
@@ -21,12 +22,6 @@ from lib.nodes import needs_zookeeper
 from lib.secure import SecureTest
 from lib.storage_servers import BUCKET, KEYS, S3Server, isolate_from_aws
 
-try:
-    import yaml
-except ImportError:
-    yaml = None
-
-needs_yaml = unittest.skipUnless(yaml, "needs Debian's package python3-yaml")
 FILES = ROOT / "docker/monitoring"
 DASHBOARD = json.loads((FILES / "dashboard.json").read_text())
 TARGETS = [target for panel in DASHBOARD["panels"] for target in panel.get("targets", [])]
@@ -50,7 +45,6 @@ def variable_queries():
     return [re.sub(r"^label_values\((.*), (\w+)\)$", r"count by (\2) (\1)", menu) for menu in menus]
 
 
-@needs_yaml
 @needs_prometheus
 class FilesTest(SystemTest):
     def promtool(self, *arguments):
@@ -90,7 +84,6 @@ class FilesTest(SystemTest):
 
 
 @tiers.second
-@needs_yaml
 @needs_prometheus
 @needs_zookeeper
 class ServersTest(SecureTest):

@@ -5,6 +5,7 @@ import os
 import re
 import shutil
 import subprocess
+import sys
 import unittest
 from pathlib import Path
 
@@ -43,6 +44,8 @@ class NightlyTest(SystemTest):
             shutil.copy(ROOT / "scripts" / name, self.root / "scripts")
         for name in ("build.sh", "install-tests.sh", "probes.py"):
             (self.root / "scripts" / name).symlink_to(shutil.which("true"))
+        (self.root / "build/venv/bin").mkdir(parents=True)
+        (self.root / "build/venv/bin/python").symlink_to(sys.executable)
         (self.root / ".gitignore").write_text("build\nran\nmixed\nbroken\n")
         self.git("init")
         self.git("add", ".")
@@ -159,9 +162,8 @@ class NightlyTest(SystemTest):
 
     def test_the_upgrade_starts_from_the_last_release(self):
         program = self.root / f"build/older-{Path(LAST_RELEASE).name}/build/release/bin/millrace"
-        for link, target in ((program, "true"), (self.root / "build/schemas/bin/python", "python3")):
-            link.parent.mkdir(parents=True)
-            link.symlink_to(shutil.which(target))
+        program.parent.mkdir(parents=True)
+        program.symlink_to(shutil.which("true"))
         tests = (
             "cluster/moves",
             "packaging/released",

@@ -13,7 +13,7 @@ bare_debian "$1" "$directory" ca-certificates
 mkdir "$machine/opt/any place"
 tar -C "$machine/opt/any place" --strip-components=1 -xf "${2:-$("$here/scripts/tarball.sh" "$machine/tmp")}"
 ln -s "/opt/any place/bin/millrace" "$machine/usr/local/bin/"
-coproc { exec /usr/bin/python3 -B "$here/tests/system/packaging/tls_s3.py" "$machine/root/s3"; }
+coproc { exec python3 -B "$here/tests/system/packaging/tls_s3.py" "$machine/root/s3"; }
 read -r s3 <&"${COPROC[0]}"
 cat "$machine/root/s3/ca.pem" >>"$machine/etc/ssl/certs/ca-certificates.crt"
 cat >"$machine/opt/use.sh" <<'END'

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Compares our Avro with Apache's Python library, by seed. Run it with build/schemas/bin/python.
+"""Compares our Avro with Apache's Python library, by seed.
 
 AVRO_SEEDS=FIRST-LAST chooses the seeds. Each makes 40 schemas, a changed copy of each, and 400 values.
 """

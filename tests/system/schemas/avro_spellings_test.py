@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A registered Avro schema is found as each library prints it. Run it with build/schemas/bin/python."""
+"""A registered Avro schema is found as each library prints it."""
 
 import json
 import subprocess

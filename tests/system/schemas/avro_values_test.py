@@ -1,8 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Values and keys in `write --schema` and `read --decode`, as other programs spell them.
-
-Run it with build/schemas/bin/python.
-"""
+"""Values and keys in `write --schema` and `read --decode`, as other programs spell them."""
 
 import base64
 import contextlib

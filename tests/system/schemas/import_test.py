@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The registry's modes, and the import of ids with Confluent's client. Run it with build/schemas/bin/python."""
+"""The registry's modes, and the import of ids with Confluent's client."""
 
 import json
 

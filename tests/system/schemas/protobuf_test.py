@@ -1,8 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Compares our Protobuf with protoc and Protobuf's Python and Java libraries, by seed.
-
-Run it with build/schemas/bin/python.
-"""
+"""Compares our Protobuf with protoc and Protobuf's Python and Java libraries, by seed."""
 
 import base64
 import importlib

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Confluent's serializers and DuckDB on the registry. Run it with build/schemas/bin/python."""
+"""Confluent's serializers and DuckDB on the registry."""
 
 import json
 import os

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The web console in a real browser. Run it with /usr/bin/python3, which has Debian's Selenium.
+"""The web console in a real browser.
 
 TEST_TIER=night adds 10,000 streams and a cluster, and takes the screenshot of a longer load for docs/use/console.md.
 """

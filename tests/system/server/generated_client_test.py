@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A client that openapi-python-client generates from the served file. Run it with build/schemas/bin/python."""
+"""A client that openapi-python-client generates from the served file."""
 
 import importlib
 import io
