@@ -71,14 +71,13 @@ public final class FlinkBench {
             String from = request.path("from").asText();
             String to = request.path("to").asText();
             int count = request.path("count").asInt();
-            Object result =
-                    switch (request.path("do").asText()) {
-                        case "history" -> writeHistory(address, StreamName.parse(to), count);
-                        case "fill Millrace" -> fillStream(address, StreamName.parse(to), count);
-                        case "fill Kafka" -> fillTopic(address, to, count);
-                        case "copy Millrace" -> copyStream(address, from, to);
-                        default -> copyTopic(address, from, to, count);
-                    };
+            Object result = switch (request.path("do").asText()) {
+                case "history" -> writeHistory(address, StreamName.parse(to), count);
+                case "fill Millrace" -> fillStream(address, StreamName.parse(to), count);
+                case "fill Kafka" -> fillTopic(address, to, count);
+                case "copy Millrace" -> copyStream(address, from, to);
+                default -> copyTopic(address, from, to, count);
+            };
             System.out.println(JSON.writeValueAsString(Map.of("result", result)));
         }
     }

@@ -100,12 +100,11 @@ public final class OurClient implements Destination {
         }
         double cpu = cpuSeconds();
         long begin = System.nanoTime();
-        long events =
-                switch (words[0]) {
-                    case "write" -> write(Integer.parseInt(words[2]), Integer.parseInt(words[3]));
-                    case "futures" -> futures(Integer.parseInt(words[2]), Integer.parseInt(words[3]));
-                    default -> throw new IllegalArgumentException("no command '" + words[0] + "'");
-                };
+        long events = switch (words[0]) {
+            case "write" -> write(Integer.parseInt(words[2]), Integer.parseInt(words[3]));
+            case "futures" -> futures(Integer.parseInt(words[2]), Integer.parseInt(words[3]));
+            default -> throw new IllegalArgumentException("no command '" + words[0] + "'");
+        };
         double seconds = (System.nanoTime() - begin) / 1e9;
         return String.format(
                 Locale.ROOT,

@@ -28,7 +28,7 @@ final class ControllerChannel {
             Metadata.Key.of("authorization", Metadata.ASCII_STRING_MARSHALLER);
     private static final Metadata.Key<String> REFUSED =
             Metadata.Key.of("millrace-refused", Metadata.ASCII_STRING_MARSHALLER);
-    private static final MethodDescriptor.Marshaller<byte[]> BYTES = new MethodDescriptor.Marshaller<>() {
+    static final MethodDescriptor.Marshaller<byte[]> BYTES = new MethodDescriptor.Marshaller<>() {
         @Override
         public InputStream stream(byte[] message) {
             return new ByteArrayInputStream(message);
@@ -201,16 +201,15 @@ final class ControllerChannel {
             } else if (!sent && !core.options.tls) {
                 text += "; a server with security on needs tls://";
             }
-            Code code =
-                    switch (status.getCode()) {
-                        case INVALID_ARGUMENT, OUT_OF_RANGE -> Code.INVALID_ARGUMENT;
-                        case NOT_FOUND -> Code.NOT_FOUND;
-                        case FAILED_PRECONDITION, ALREADY_EXISTS -> Code.FAILED_PRECONDITION;
-                        case UNAUTHENTICATED -> Code.UNAUTHENTICATED;
-                        case PERMISSION_DENIED -> Code.PERMISSION_DENIED;
-                        case UNIMPLEMENTED -> Code.UNSUPPORTED;
-                        default -> text.contains(Wire.LIMIT_EXCEEDED) ? Code.LIMIT_EXCEEDED : Code.UNAVAILABLE;
-                    };
+            Code code = switch (status.getCode()) {
+                case INVALID_ARGUMENT, OUT_OF_RANGE -> Code.INVALID_ARGUMENT;
+                case NOT_FOUND -> Code.NOT_FOUND;
+                case FAILED_PRECONDITION, ALREADY_EXISTS -> Code.FAILED_PRECONDITION;
+                case UNAUTHENTICATED -> Code.UNAUTHENTICATED;
+                case PERMISSION_DENIED -> Code.PERMISSION_DENIED;
+                case UNIMPLEMENTED -> Code.UNSUPPORTED;
+                default -> text.contains(Wire.LIMIT_EXCEEDED) ? Code.LIMIT_EXCEEDED : Code.UNAVAILABLE;
+            };
             return new MillraceException(code, "controller " + address + ": " + text)
                     .withEffect(code == Code.UNAVAILABLE && sent && !trailers.containsKey(REFUSED));
         }

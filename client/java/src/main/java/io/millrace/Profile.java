@@ -191,14 +191,13 @@ final class Profile {
         if (!parts.matches()) {
             throw MillraceException.invalid(name + " is a number of seconds, or a time such as 500ms or 2m");
         }
-        long millis =
-                switch (Objects.requireNonNullElse(parts.group(2), "s")) {
-                    case "ms" -> 1;
-                    case "s" -> 1000;
-                    case "h" -> 3_600_000;
-                    case "d" -> 86_400_000;
-                    default -> 60_000;
-                };
+        long millis = switch (Objects.requireNonNullElse(parts.group(2), "s")) {
+            case "ms" -> 1;
+            case "s" -> 1000;
+            case "h" -> 3_600_000;
+            case "d" -> 86_400_000;
+            default -> 60_000;
+        };
         return Duration.ofMillis(Math.round(Double.parseDouble(parts.group(1)) * millis));
     }
 

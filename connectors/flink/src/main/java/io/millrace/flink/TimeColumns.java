@@ -55,13 +55,12 @@ record TimeColumns(RowType stored, List<Integer> micros, List<RowData.FieldGette
 
     static DataType columnOf(JsonNode field, DataType stored) {
         if (!field.path(MARK).asBoolean()) return stored;
-        DataType type =
-                switch (logicalTypeOf(field)) {
-                    case "timestamp-millis" -> DataTypes.TIMESTAMP_LTZ(3);
-                    case "timestamp-micros" -> DataTypes.TIMESTAMP_LTZ(6);
-                    case "local-timestamp-micros" -> DataTypes.TIMESTAMP(6);
-                    default -> stored;
-                };
+        DataType type = switch (logicalTypeOf(field)) {
+            case "timestamp-millis" -> DataTypes.TIMESTAMP_LTZ(3);
+            case "timestamp-micros" -> DataTypes.TIMESTAMP_LTZ(6);
+            case "local-timestamp-micros" -> DataTypes.TIMESTAMP(6);
+            default -> stored;
+        };
         return stored.getLogicalType().isNullable() ? type : type.notNull();
     }
 
