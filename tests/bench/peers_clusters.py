@@ -20,7 +20,7 @@ def obstacle() -> str | None:
     """Returns why this machine cannot get NATS, or None."""
     if NATS_SERVER.exists() or shutil.which("go"):
         return None
-    return f"building NATS needs Go 1.26; or put nats-server {NATS_VERSION} at {NATS_SERVER}"
+    return f"building NATS needs Go 1.27; or put nats-server {NATS_VERSION} at {NATS_SERVER}"
 
 
 def build_nats():
