@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# The checks of .ci/run, side by side. actionlint accepts this file, but no hosted runner has run it.
+# The checks of .ci/run, side by side, in the development container.
+# actionlint accepts this file, but no hosted runner has run it.
 name: CI
 on:
   push:
@@ -12,9 +13,6 @@ jobs:
   check:
     name: ${{ matrix.name }}
     runs-on: ubuntu-latest
-    container:
-      image: debian:12
-      options: --init
     timeout-minutes: 90
     strategy:
       fail-fast: false
@@ -27,11 +25,13 @@ jobs:
           - name: clang-tidy and sanitizers
             command: scripts/test.sh tidy && scripts/sanitize.py --seconds 1800
     steps:
-      - run: |
-          apt-get update && apt-get install -y --no-install-recommends ca-certificates git
-          git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           # The checks of changed lines need the history.
           fetch-depth: 0
-      - run: ${{ matrix.command }}
+      - run: docker build --tag millrace-development .devcontainer
+      - env:
+          COMMAND: ${{ matrix.command }}
+        run: >-
+          docker run --rm --init --env CI --volume "$PWD:/millrace" --workdir /millrace millrace-development
+          bash -c "git config --global --add safe.directory /millrace && $COMMAND"

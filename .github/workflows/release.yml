@@ -29,14 +29,14 @@ jobs:
       - run: |
           apt-get update && apt-get install -y --no-install-recommends ca-certificates docker.io git
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           # The version of the packages comes from the tag.
           fetch-depth: 0
       - run: scripts/release.sh /tmp/release
       - name: Run the quick start from the tarball
         run: MILLRACE=$(ls /tmp/release/millrace-*-linux-*.tar.xz) scripts/quickstart.sh
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: ${{ matrix.machine }}
           path: /tmp/release
@@ -46,7 +46,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
       - env:
           GH_TOKEN: ${{ github.token }}
           GH_REPO: ${{ github.repository }}
