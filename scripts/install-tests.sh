@@ -16,10 +16,10 @@ source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 cd "$root"
 
 unmet=
-# need NAME VERSION PROGRAM: the first number that `PROGRAM --version` prints must be at least VERSION.
+# need NAME VERSION PROGRAM: the first version that `PROGRAM --version` prints must be at least VERSION.
 need() {
     local found
-    found=$("$3" --version 2>/dev/null | grep -oE '[0-9]+(\.[0-9]+)*' | sed -n 1p) || found=
+    found=$("$3" --version 2>/dev/null | grep -oP '(^v| )\K[0-9]+(\.[0-9]+)*' | sed -n 1p) || found=
     if [[ -z $found ]]; then
         unmet+=$'\n'"  $1 $2 or later: $3 is not in PATH, or does not start"
     elif ! printf '%s\n' "$2" "$found" | sort --version-sort --check=quiet; then
