@@ -29,5 +29,5 @@ if(NOT MILLRACE_SANITIZER)
 endif()
 
 # These tests check how reports are made from figures. No test checks the figures themselves.
-add_test(NAME bench.report COMMAND python3 -B -m unittest report_test report_publish_test)
+add_test(NAME bench.report COMMAND ${MILLRACE_TEST_PYTHON} -B -m unittest report_test report_publish_test)
 set_tests_properties(bench.report PROPERTIES LABELS unit WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})

@@ -12,6 +12,7 @@
 
 The story and the failover, which follows ten minutes of load, run only in the first round.
 Rates leave out the first half of the records, in which Java compiles. MILLRACE names the executable.
+Run it with build/venv/bin/python.
 """
 
 import argparse

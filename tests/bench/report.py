@@ -82,7 +82,9 @@ class Part:
         return f"this machine lacks {' and '.join(missing)}" if missing else None
 
     def command(self, directory, samples, arguments):
-        command = [sys.executable, "-B", os.path.join(HERE, self.program + ".py"), directory, "--json", samples]
+        # Some programs need the tests' packages.
+        python = shutil.which(ROOT / "build/venv/bin/python") or sys.executable
+        command = [os.fspath(python), "-B", os.path.join(HERE, self.program + ".py"), directory, "--json", samples]
         command += self.quick if arguments.quick else self.whole
         return command + (["--rounds", str(self.rounds * arguments.rounds)] if self.rounds else [])
 
