@@ -10,6 +10,6 @@ source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 install_packages "Python's installer" install-pip.log python3-pip >&2
 wheel=$(mktemp -d)
 trap 'rm -rf "$wheel"' EXIT
-/usr/bin/python3 -m pip install --quiet --no-deps --only-binary :all: --target "$wheel" confluent-kafka==2.16.1 >&2
+/usr/bin/python3 -m pip install --quiet --no-deps --only-binary :all: --target "$wheel" confluent-kafka==2.16.2 >&2
 install -D "$wheel"/confluent_kafka.libs/librdkafka-* "$1/librdkafka.so.1"
 install -D -m 644 "$wheel"/confluent_kafka-*/licenses/LICENSE "$2/librdkafka.txt"
