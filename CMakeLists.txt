@@ -2,7 +2,7 @@
 #
 # Millrace, a stream store. This file is the table of contents; each room's CMakeLists.txt says
 # what the room is for, which files it has and which rooms it may use.
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(Millrace VERSION 0.7.0 LANGUAGES C CXX DESCRIPTION "A durable, elastic stream store")
 
 # Another project that takes this one in (FetchContent, add_subdirectory) gets Millrace::client and nothing else: no server, no
@@ -15,7 +15,7 @@ else()
 endif()
 
 list(APPEND CMAKE_MODULE_PATH ${PROJECT_SOURCE_DIR}/cmake)
-include(MillraceCompiler)      # clang 19, C++20, warnings, sanitizers, mold, ccache
+include(MillraceCompiler)      # clang 22, C++23, warnings, sanitizers, mold, ccache
 include(MillraceDependencies)  # libraries from Debian
 include(MillraceRoom)          # millrace_library(), millrace_test()
 

@@ -2,18 +2,20 @@
 #
 # The compiler and its flags, for every target of the tree.
 
-if(NOT CMAKE_CXX_COMPILER_ID STREQUAL "Clang" OR CMAKE_CXX_COMPILER_VERSION VERSION_LESS 19)
+if(NOT CMAKE_CXX_COMPILER_ID STREQUAL "Clang" OR CMAKE_CXX_COMPILER_VERSION VERSION_LESS 22)
   message(FATAL_ERROR
-    "Millrace needs clang 19 (Debian 12: apt-get install clang-19; scripts/install-build.sh does it) "
+    "Millrace needs clang 22 (Debian 12: apt-get install clang-22; scripts/install-build.sh does it) "
     "but found ${CMAKE_CXX_COMPILER_ID} ${CMAKE_CXX_COMPILER_VERSION}. "
-    "GCC 12.2 miscompiles ordinary co_await expressions, and clang 16 breaks with Boost 1.81's awaitables. "
-    "Configure with a preset (cmake --preset release) or -DCMAKE_CXX_COMPILER=clang++-19. "
+    "GCC 16.2 miscompiles co_await in a conditional expression. "
+    "Configure with a preset (cmake --preset release) or -DCMAKE_CXX_COMPILER=clang++-22. "
     "A project with another compiler uses the installed client library: find_package(Millrace).")
 endif()
 
-set(CMAKE_CXX_STANDARD 20)
+set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
+# No source uses modules, and the scan for them would read each one twice.
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
 
 set(MILLRACE_SANITIZER "" CACHE STRING "address (with undefined behaviour), thread, or empty")
 option(MILLRACE_POINTER_CHECKS "with the address sanitizer: also check the type and alignment of each pointer" OFF)
@@ -31,7 +33,9 @@ if(MILLRACE_CLIENT_ONLY)
 else()
   set(strictness -Wall -Wextra -Wpedantic -Werror
     -Wthread-safety -Wnon-virtual-dtor -Woverloaded-virtual -Wimplicit-fallthrough
-    -Wno-gnu-zero-variadic-macro-arguments)
+    -Wno-gnu-zero-variadic-macro-arguments
+    # MR_TRY uses __COUNTER__, and the Abseil of Debian includes <ciso646>, which has a #warning.
+    -Wno-c2y-extensions -Wno-cpp)
   set(linker -fuse-ld=mold)
   # Of several copies of a template, the linker keeps the first. With the libraries in front, an unoptimised copy
   # never replaces an optimised one. For mold, the order means nothing else.

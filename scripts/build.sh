@@ -12,7 +12,7 @@ case $preset in
 release | asan | tsan | dev) ;;
 *) die "build.sh: '$preset' is not a preset; it can be release, asan, tsan or dev." ;;
 esac
-for tool in cmake ninja clang++-19 mold; do
+for tool in cmake ninja clang++-22 mold; do
     command -v "$tool" >/dev/null || die "build.sh: $tool is not installed; run scripts/install-build.sh first."
 done
 

@@ -1,14 +1,14 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# Installs what building and testing Millrace needs, from the archive of Debian 12 or 13. Runs as root or
-# with sudo; does nothing when everything is there.
+# Installs what building and testing Millrace needs, from the archive of Debian 12 or 13, and a missing CMake 4.4 from
+# PyPI. Runs as root or with sudo; does nothing when everything is there.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
 packages=(
-    # The compiler, its sanitizers' runtime and symbolizer, and g++ for libstdc++.
-    clang-19 libclang-rt-19-dev llvm-19 g++
+    # The compiler, its sanitizers' runtime and symbolizer, and g++ for libstdc++ where GCC 16 is missing.
+    clang-22 libclang-rt-22-dev llvm-22 g++
     mold ccache ninja-build cmake patchelf pkg-config ca-certificates
     'libboost1.83-dev|libboost1.81-dev'
     libgrpc++-dev protobuf-compiler-grpc libprotobuf-dev libprotoc-dev protobuf-compiler
@@ -26,3 +26,11 @@ packages=(
     python3 curl make
 )
 install_packages "build packages" install-build.log "${packages[@]}"
+
+# Debian's own CMake is older than the one that CMakeLists.txt requires.
+required=$(printf '%s\n' 4.4 "$(cmake --version | awk 'NR == 1 { print $3 }')" | sort --version-sort | head -n 1)
+if [[ $required != 4.4 ]]; then
+    install_packages "pip" install-pip.log python3-pip
+    say "CMake 4.4: installing into $own_cmake"
+    /usr/bin/python3 -m pip install --quiet --root-user-action ignore --upgrade --target "$own_cmake" 'cmake==4.4.*'
+fi

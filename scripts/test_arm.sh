@@ -7,7 +7,7 @@ set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
 (($# == 0)) || die "test_arm.sh takes no arguments."
-packages=(clang-19 googletest qemu-user)
+packages=(clang-22 googletest qemu-user)
 if [[ $(uname -m) == aarch64 ]]; then
     packages+=(g++)
 else
@@ -20,7 +20,7 @@ out=build/arm
 gtest=/usr/src/googletest/googletest
 mkdir -p "$out"
 # ARMv8.0 does not guarantee the CRC instructions, so the code must find them at run time.
-compile=(clang++-19 --target=aarch64-linux-gnu -march=armv8-a -std=c++20 -I. -isystem "$gtest/include" -isystem "$gtest")
+compile=(clang++-22 --target=aarch64-linux-gnu -march=armv8-a -std=c++23 -I. -isystem "$gtest/include" -isystem "$gtest")
 "${compile[@]}" -O2 -Wall -Wextra -Wpedantic -Werror -c common/base/crc32c.cc -o "$out/crc32c.o"
 "${compile[@]}" -static -o "$out/crc32c_test" "$out/crc32c.o" common/base/{bytes,check,text,crc32c_test}.cc \
     "$gtest"/src/{gtest-all,gtest_main}.cc -Wl,--gc-sections -ffunction-sections

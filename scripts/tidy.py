@@ -20,7 +20,7 @@ from pathlib import Path
 from changes import ROOT, Changes, parse_arguments, run_until
 
 DATABASE = ROOT / "build/release/compile_commands.json"
-CLANG_TIDY = "clang-tidy-19"
+CLANG_TIDY = "clang-tidy-22"
 # A finding of these checks is always a mistake. Editors show the wider set of .clang-tidy.
 ENFORCED = (
     "bugprone-inaccurate-erase",

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Result<T> holds a value or an Error; C++20 has no std::expected. Asio default-constructs a result on its exception
-// path, so a default Result holds an internal error, never a value.
+// Result<T> holds a value or an Error. Users may compile it as C++20, which has no std::expected. Asio
+// default-constructs a result on its exception path, so a default Result holds an internal error, never a value.
 #pragma once
 
 #include <memory>

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A callable that may own move-only values (C++20 has no std::move_only_function). It may be called as often as its
-// target allows. Never call an empty one.
+// A callable that may own move-only values. It may be called as often as its target allows. Unlike in
+// std::move_only_function, the target never moves, even while it runs, and calling an empty one ends the process.
 #pragma once
 
 #include <memory>

@@ -16,7 +16,6 @@ public:
     TableService(Runtime runtime, metadata::MetadataStore& metadata, store::StreamStore& streams,
                  segments::Segments& segments, workflow::Engine& engine)
         : clock_{runtime.clock},
-          streams_{streams},
           store_{metadata, runtime.clock},
           lifecycle_{runtime, store_, segments},
           scopes_{runtime, metadata, streams, engine, store_, lifecycle_} {}
@@ -42,7 +41,6 @@ private:
     Task<Result<std::optional<StoredTable>>> find(pb::KeyValueTableInfo info);
 
     Clock& clock_;
-    const store::StreamStore& streams_;
     TableStore store_;
     Lifecycle lifecycle_;
     ScopeDeletion scopes_;

@@ -16,8 +16,8 @@ from lib.harness import Server, run
 from lib.releases import interface
 
 BUILD = os.environ.get("BUILD_DIRECTORY", os.path.join(ROOT, "build", "release"))
-# The headers must work with any C++20 compiler. Try the build's compiler and, if installed, Debian's default one.
-COMPILERS = [compiler for compiler in ("clang++-19", "g++") if shutil.which(compiler)]
+# The headers must work with any C++20 compiler. Try the build's compiler and the machine's GCC.
+COMPILERS = [compiler for compiler in ("clang++-22", "g++") if shutil.which(compiler)]
 
 
 def command(*arguments, **options):
@@ -129,7 +129,8 @@ class PackageTest(ExamplesTest):
             with open(os.path.join(include, header), encoding="utf-8") as text:
                 named = re.findall(r'^#include "(.*)"', text.read(), re.MULTILINE)
             self.assertEqual([name for name in named if name not in headers], [], header)
-            for compiler in COMPILERS:
+            # Users of the packages may have only Debian's own GCC.
+            for compiler in (*COMPILERS, "/usr/bin/g++"):
                 with self.subTest(header=header, compiler=compiler):
                     command(
                         compiler,
@@ -247,7 +248,7 @@ class PackageTest(ExamplesTest):
     @tiers.second
     def test_a_build_of_the_client_alone_defines_all_its_libraries(self):
         # EmbeddingTest would notice a missing one too, but it runs only at night.
-        options = ("-DMILLRACE_CLIENT_ONLY=ON", "-DCMAKE_CXX_COMPILER=clang++-19")
+        options = ("-DMILLRACE_CLIENT_ONLY=ON", "-DCMAKE_CXX_COMPILER=clang++-22")
         with tempfile.TemporaryDirectory() as build:
             command("cmake", "-G", "Ninja", "-S", str(ROOT), "-B", build, *options)
             link = command("ninja", "-C", build, "-t", "commands", "millrace_client_shared")
@@ -342,7 +343,7 @@ class EmbeddingTest(ExamplesTest):
             self.directory,
             "-B",
             build,
-            "-DCMAKE_CXX_COMPILER=clang++-19",
+            "-DCMAKE_CXX_COMPILER=clang++-22",
             *launcher,
             f"-DMILLRACE_REPOSITORY={self.repository()}",
             f"-DMILLRACE_EXAMPLES={ROOT}/client/examples",
