@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.millrace;
 
+import io.millrace.MillraceException.Code;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
@@ -24,18 +25,21 @@ final class PartitionStarts {
 
     private PartitionStarts() {}
 
-    /** Blocks. A partition that does not answer counts as 0, so a reader reports all its deletions. */
+    /**
+     * Blocks. A partition that does not answer counts as 0, so a reader reports all its deletions. A controller that
+     * does not answer is an error, because the caller can retry, while a reader without starts would fail for good.
+     */
     static List<Long> find(Core core, StreamName stream) {
         List<Long> starts = new ArrayList<>();
         try {
-            TopicKeys kind = core.loop.await(() -> core.calls.topic(stream, core.controllers.briefly));
+            TopicKeys kind = core.loop.await(() -> core.calls.topic(stream, core.controllers.normally));
             if (!kind.isTopic()) return starts;
             core.loop
                     .await(() -> core.calls.describeTopic(stream, true))
                     .getPartitionsList()
                     .forEach(partition -> starts.add(Math.max(0, partition.getStartOffset())));
         } catch (MillraceException failure) {
-            if (failure.code() == MillraceException.Code.INTERRUPTED) throw failure;
+            if (failure.code() == Code.INTERRUPTED || failure.code() == Code.UNAVAILABLE) throw failure;
         }
         while (!starts.isEmpty() && starts.get(starts.size() - 1) == 0) starts.remove(starts.size() - 1);
         return starts;

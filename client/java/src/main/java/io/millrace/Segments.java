@@ -14,6 +14,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
+import java.util.function.BooleanSupplier;
 import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
@@ -123,9 +124,9 @@ public final class Segments {
     public List<SegmentSpan> between(Position from, Position until) {
         StreamName stream = from.stream();
         // A topic's head can lie before deleted records. Nothing is missing if no partition has lost any since.
-        boolean isFresh =
+        BooleanSupplier isFresh = () ->
                 !from.partitionStarts().isEmpty() && from.partitionStarts().equals(PartitionStarts.find(core, stream));
-        return spans(stream, positions.cutOf(stream, from), positions.cutOf(stream, until), !isFresh);
+        return spans(stream, positions.cutOf(stream, from), positions.cutOf(stream, until), isFresh);
     }
 
     /** Returns the stored bytes behind a position, in its segments and all later ones. Each event has a header of 8. */
@@ -134,7 +135,7 @@ public final class Segments {
     }
 
     long bytesBetween(StreamName stream, Map<Long, Long> from, Map<Long, Long> to) {
-        return spans(stream, from, to, false).stream()
+        return spans(stream, from, to, () -> true).stream()
                 .mapToLong(span -> span.end() - span.begin())
                 .sum();
     }
@@ -159,8 +160,12 @@ public final class Segments {
                 });
     }
 
-    /** An empty cut {@code to} stands for the newest segments. */
-    private List<SegmentSpan> spans(StreamName stream, Map<Long, Long> from, Map<Long, Long> to, boolean needsAll) {
+    /**
+     * An empty cut {@code to} stands for the newest segments. {@code mayLack} judges missing events only after the
+     * lookup, so that it sees a truncation that overtakes the lookup.
+     */
+    private List<SegmentSpan> spans(
+            StreamName stream, Map<Long, Long> from, Map<Long, Long> to, BooleanSupplier mayLack) {
         MessageLite request = Pb.StreamCutRange.newBuilder()
                 .setStreamInfo(Messages.stream(stream))
                 .putAllFrom(from)
@@ -190,7 +195,7 @@ public final class Segments {
             begin = Math.max(begin, all.begin());
             if (begin < end) spans.add(new SegmentSpan(all.segment(), begin, end));
         }
-        if (complete || !needsAll) return spans;
+        if (complete || mayLack.getAsBoolean()) return spans;
         throw new MillraceException(
                 Code.TRUNCATED, "the position to begin at lies before the head of stream " + stream);
     }
