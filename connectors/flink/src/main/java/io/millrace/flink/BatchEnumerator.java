@@ -17,6 +17,8 @@ import org.jspecify.annotations.Nullable;
 
 /** Hands out the spans of a batch job, one at a time and the largest first. Batch jobs keep no order. */
 final class BatchEnumerator implements SplitEnumerator<Split, Planner.State> {
+    private static final int PLANS_MAX = 5;
+
     private final SplitEnumeratorContext<Split> context;
     private final Settings settings;
     private final Deque<Split> unread = new ArrayDeque<>();
@@ -33,14 +35,17 @@ final class BatchEnumerator implements SplitEnumerator<Split, Planner.State> {
     static Plan plan(Settings settings) {
         try (MillraceClient client = settings.connect()) {
             Position from = settings.place(MillraceOptions.START).apply(client);
-            Position until = settings.place(MillraceOptions.END).apply(client);
-            try {
-                return new Plan(client.segments().between(from, until), from);
-            } catch (MillraceException failure) {
-                boolean truncated = failure.code() == MillraceException.Code.TRUNCATED;
-                if (!truncated || !settings.get(MillraceOptions.SKIP_TRUNCATED)) throw failure;
-                Position head = client.streams().head(settings.stream());
-                return new Plan(client.segments().between(head, until), head);
+            // A job that asks for the earliest events has lost none if a truncation moves the head during the plan.
+            boolean followsHead = settings.startsAtHead() || settings.get(MillraceOptions.SKIP_TRUNCATED);
+            for (int tries = 1; ; ++tries) {
+                Position until = settings.place(MillraceOptions.END).apply(client);
+                try {
+                    return new Plan(client.segments().between(from, until), from);
+                } catch (MillraceException failure) {
+                    boolean truncated = failure.code() == MillraceException.Code.TRUNCATED;
+                    if (!truncated || !followsHead || tries == PLANS_MAX) throw failure;
+                    from = client.streams().head(settings.stream());
+                }
             }
         }
     }

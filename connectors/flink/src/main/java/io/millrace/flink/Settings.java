@@ -149,6 +149,10 @@ final class Settings implements Serializable {
         }
     }
 
+    boolean startsAtHead() {
+        return get(MillraceOptions.START).strip().equals("earliest");
+    }
+
     /** Returns the way to find the position of {@code scan.start} or {@code scan.end}. */
     Function<MillraceClient, Position> place(ConfigOption<String> option) {
         StreamName stream = stream();
