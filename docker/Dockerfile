@@ -5,6 +5,7 @@
 #   docker build -f docker/Dockerfile --target node -t millrace-node .
 # To skip the compilation, copy an executable that was built on the Debian release of BASE to docker/millrace, and add
 #   --build-arg EXECUTABLE=docker/millrace
+# If GCC 16 was installed there, also copy its libstdc++.so.6 into the directory docker/millrace.lib.
 # The file uses no feature of BuildKit, because Debian 12 builds without it. That builder runs every stage above its
 # target, so "apache" stands above the compilation.
 ARG BASE=debian:bookworm-slim
@@ -56,6 +57,7 @@ FROM ${BASE} AS toolchain
 # binutils has strip.
 RUN apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends binutils
 ARG EXECUTABLE=
+ENV MILLRACE_CMAKE_DIR=/opt/cmake PATH=/opt/cmake/cmake/data/bin:$PATH
 WORKDIR /src
 COPY scripts/packages.sh scripts/install-build.sh scripts/
 RUN [ -n "$EXECUTABLE" ] || scripts/install-build.sh
@@ -66,12 +68,14 @@ COPY . .
 RUN { [ -n "$EXECUTABLE" ] || { cmake --preset release -DMILLRACE_OPTIMIZE_ALL=ON \
     && CCACHE_DISABLE=1 scripts/build.sh release millrace; }; } \
     && install --strip -m 755 "${EXECUTABLE:-build/release/bin/millrace}" /millrace \
+    && mkdir /runtime && { [ ! -d "$EXECUTABLE.lib" ] || install -m 644 "$EXECUTABLE.lib"/* /runtime; } \
     && rm -rf build
 
 FROM runtime AS node
 COPY --from=bundled /bundled /usr/local
 # The mirror then prefers the recent librdkafka to Debian's.
 ENV LD_LIBRARY_PATH=/usr/local/lib/millrace
+COPY --from=build /runtime /usr/local/lib/millrace
 COPY --from=build /millrace /usr/local/bin/millrace
 USER 10001:10001
 WORKDIR /data
@@ -83,5 +87,6 @@ CMD ["millrace", "help"]
 FROM apache
 COPY --from=bundled /bundled /usr/local
 ENV LD_LIBRARY_PATH=/usr/local/lib/millrace
+COPY --from=build /runtime /usr/local/lib/millrace
 COPY --from=node /usr/local/bin/millrace /usr/local/bin/millrace
 CMD ["millrace", "help"]

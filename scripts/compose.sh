@@ -67,7 +67,12 @@ if [[ $1 == up && -n $is_started ]]; then
     say "compose.sh: the cluster exists and keeps its version; 'scripts/compose.sh upgrade' changes that"
 else
     [[ $1 == up || -n $is_started ]] || die "compose.sh: no cluster runs. Start it with 'scripts/compose.sh up'."
-    if [[ -z $executable ]]; then compile; elif [[ ! $executable -ef millrace ]]; then cp "$executable" millrace; fi
+    if [[ -z $executable ]]; then
+        rm -rf millrace.lib
+        compile
+    elif [[ ! $executable -ef millrace ]]; then
+        ./copy-executable.sh "$executable" .
+    fi
     compose build node-image
 fi
 

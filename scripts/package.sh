@@ -15,8 +15,10 @@ command -v mvn >/dev/null || install_packages "Maven" install-maven.log maven
 mkdir -p "$logs"
 log=$logs/package.log
 if [[ ${1:-} != --no-build ]]; then
-    # The option stays in force for later builds in build/release.
-    cmake --preset release -S "$root" -DMILLRACE_OPTIMIZE_ALL=ON >"$log" 2>&1 ||
+    # A package can depend only on Debian's libstdc++, so it must not use that of a newer GCC on this machine.
+    # The options stay in force for later builds in build/release.
+    debians_gcc=$(dirname "$(/usr/bin/g++ -print-libgcc-file-name)")
+    cmake --preset release -S "$root" -DMILLRACE_OPTIMIZE_ALL=ON "-DCMAKE_CXX_FLAGS=--gcc-install-dir=$debians_gcc" >"$log" 2>&1 ||
         die "package.sh: configuring failed (log: $log)."
     "$root/scripts/build.sh" release millrace millrace_client_shared millrace_testing_shared
 fi

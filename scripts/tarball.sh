@@ -28,7 +28,9 @@ cat /usr/share/ca-certificates/mozilla/*.crt >"$tree/libexec/ca-certificates.crt
 "$root/scripts/librdkafka.sh" "$tree/libexec/lib" "$licences"
 "$root/scripts/install-zookeeper.sh" "$tree"
 
-mapfile -t libraries < <(ldd "$tree"/libexec/lib/* | awk '$2 == "=>" { print $3 }' | sort -u)
+# A newer GCC puts its libstdc++ before Debian's, for which package.sh has built the program.
+debians=/usr/lib/$(/usr/bin/g++ -print-multiarch)
+mapfile -t libraries < <(LD_LIBRARY_PATH=$debians ldd "$tree"/libexec/lib/* | awk '$2 == "=>" { print $3 }' | sort -u)
 cp --dereference "${libraries[@]}" "$tree/libexec/lib/"
 # dpkg knows some of the files below /lib, and others below /usr/lib.
 mapfile -t patterns < <(realpath "${libraries[@]}" | sed -E 's|^(/usr)?|*|')

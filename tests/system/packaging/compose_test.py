@@ -76,7 +76,7 @@ class ComposeTest(SystemTest):
         for name in ("docker", "scripts"):
             shutil.copytree(ROOT / name, context / name)
         shutil.copy(ROOT / ".dockerignore", context)
-        shutil.copy(MILLRACE, context / "docker" / "millrace")
+        subprocess.run([ROOT / "docker/copy-executable.sh", MILLRACE, context / "docker"], check=True)
         self.variables["CLUSTER_EXECUTABLE"] = "docker/millrace"
         return context
 
