@@ -4,6 +4,7 @@
 import json
 import subprocess
 import sys
+from pathlib import Path
 
 from lib import tiers
 from lib.kafka import output_of
@@ -11,26 +12,27 @@ from lib.kafka_clients import topics_of
 from lib.kafka_programs import INSTALLED, SOURCES
 from lib.topic_mirror import Side, TwoSides
 
-# Faust cannot load the newest aiokafka.
-PACKAGES = ("quixstreams==3.28.1", "faust-streaming==0.15.3", "aiokafka==0.12.0")
-PYTHON = INSTALLED / "python/bin/python"
 KEYS = [f"word-{number}" for number in range(20)]
 REPEATS = 5
 
 
+def install(package: str, python: str) -> Path:
+    """Returns the Python of an environment that has only this package and its dependencies."""
+    home = INSTALLED / package.replace("==", "-")
+    if not (home / "done").exists():
+        output_of([python, "-m", "venv", "--clear", home])
+        subprocess.run([home / "bin/pip", "install", "--quiet", "--no-compile", package], check=True)
+        (home / "done").touch()
+    return home / "bin/python"
+
+
 @tiers.night
 class RestoreTest(TwoSides):
-    @classmethod
-    def setUpClass(cls) -> None:
-        if not PYTHON.exists():
-            output_of([sys.executable, "-m", "venv", INSTALLED / "python"])
-        subprocess.run([PYTHON, "-m", "pip", "install", "--quiet", "--no-compile", *PACKAGES], check=True)
-
     def count(self, script: str, side: Side, run: int) -> None:
         """Writes more words, and lets the program count them, with an empty state directory."""
         words = [{"key": key, "value": "1"} for key in KEYS * REPEATS] + [{"key": f"last-{run}", "value": "0"}]
         side.write("words", words)
-        program = self.program(f"run-{run}", [PYTHON, SOURCES / script, side.brokers, self.path(f"state-{run}")])
+        program = self.program(f"run-{run}", [self.python, SOURCES / script, side.brokers, self.path(f"state-{run}")])
         program.wait_for(lambda: len(side.read("counts")[0]) >= run * len(words), "all counts")
         program.wait_for(lambda: side.committed("counter", "words")[0][0] == run * len(words), "its commit")
         program.process.terminate()
@@ -62,9 +64,12 @@ class RestoreTest(TwoSides):
         self.count(script, self.target, 4)
 
     def test_quix_streams(self) -> None:
+        # It demands an older confluent-kafka, which has no wheel for the tests' Python.
+        self.python = install("quixstreams==3.28.2", "/usr/bin/python3")
         self.check_restores("quix_counter.py", passes_gaps=True)
 
     def test_faust(self) -> None:
+        self.python = install("faust-streaming==0.15.6", sys.executable)
         self.check_restores("faust_counter.py", passes_gaps=False)
 
 
