@@ -2,27 +2,24 @@
 """Deletes data in every way that users can, and searches the servers' files for it."""
 
 import contextlib
-import ctypes
 import os
 import random
 import re
 from collections.abc import Callable, Iterator
+from compression import zstd
 from pathlib import Path
 
 Command = Callable[..., bytes]
 ZSTD_MAGIC = bytes.fromhex("28b52ffd")
+MAX_FRAME_BYTES = 1 << 20
 
 
 def expanded_frames(contents: bytes) -> Iterator[bytes]:
     """Yields what each zstd frame in the bytes holds, such as a compressed extent or log entry."""
-    zstd = ctypes.CDLL("libzstd.so.1")
-    zstd.ZSTD_findFrameCompressedSize.restype = zstd.ZSTD_decompress.restype = ctypes.c_ssize_t
-    room = ctypes.create_string_buffer(1 << 20)
     for found in re.finditer(re.escape(ZSTD_MAGIC), contents):
-        rest = contents[found.start() : found.start() + len(room)]
-        stored = zstd.ZSTD_findFrameCompressedSize(rest, ctypes.c_size_t(len(rest)))
-        size = zstd.ZSTD_decompress(room, ctypes.c_size_t(len(room)), rest, ctypes.c_size_t(max(stored, 0)))
-        yield ctypes.string_at(room, max(size, 0))
+        # The decompressor stops at the frame's end. The magic number may also occur by chance.
+        with contextlib.suppress(zstd.ZstdError):
+            yield zstd.ZstdDecompressor().decompress(contents[found.start() : found.start() + MAX_FRAME_BYTES])
 
 
 def files_with(texts: list[bytes], *directories: str) -> set[str]:
