@@ -11,7 +11,6 @@ import re
 import shutil
 import signal
 import subprocess
-import sys
 import types
 import zipfile
 from pathlib import Path
@@ -62,7 +61,8 @@ class OutsideTest(SystemTest):
         """One package has the jars, and the other has the scripts."""
         wheels = DOWNLOADS / VERSION
         if len(list(wheels.glob("*.whl"))) != 2:
-            must_run(sys.executable, "-m", "venv", self.path("venv"))
+            # Flink has no wheel for the tests' Python, and no Python code of it runs.
+            must_run("/usr/bin/python3", "-m", "venv", self.path("venv"))
             packages = (f"{name}=={VERSION}" for name in ("apache-flink", "apache-flink-libraries"))
             must_run(self.path("venv/bin/pip"), "wheel", "--no-deps", "--wheel-dir", wheels, *packages)
         for wheel in wheels.glob("*.whl"):
