@@ -21,8 +21,9 @@ run) [[ ${2:-} == *.java ]] || die "$usage" ;;
 esac
 version=${FLINK_VERSION:-2.3}
 [[ $version == 2.3 || $version == 1.20 ]] || die "flink.sh: FLINK_VERSION is '$version'; it can be 2.3 or 1.20."
+# The POMs check the versions.
 { command -v javac && command -v mvn; } >/dev/null ||
-    install_packages "Java packages" install-flink.log 'openjdk-17-jdk-headless|openjdk-21-jdk-headless' maven >&2
+    die "flink.sh: the connector's build needs JDK 25 and Maven 3.10, or later versions. Put javac and mvn into PATH."
 
 target=$root/build/connectors
 built=$target/$version
@@ -47,8 +48,10 @@ mkdir -p "$target" "$logs"
 ) 9>"$target/lock"
 
 classpath=$jar:$built/lib/\*${CLASSPATH:+:$CLASSPATH}
-# Flink's own start scripts open these packages.
 java=(java "-Dorg.slf4j.simpleLogger.defaultLogLevel=${FLINK_LOG_LEVEL:-error}")
+# Java would warn of Flink's access to native code and memory.
+java+=(--enable-native-access=ALL-UNNAMED --sun-misc-unsafe-memory-access=allow)
+# Flink's own start scripts open these packages.
 for package in lang net io nio text time util util.concurrent util.concurrent.atomic; do
     java+=("--add-opens=java.base/java.$package=ALL-UNNAMED")
 done
@@ -57,7 +60,7 @@ jar) say "$jar" ;;
 install)
     # The jar contains all that Flink does not provide, so its POM names no dependency.
     release=$(sed -n 's|^  <version>\(.*\)</version>|\1|p' "$root/connectors/flink/pom.xml")
-    (cd "$built" && mvn -B -q org.apache.maven.plugins:maven-install-plugin:3.1.4:install-file -Dfile="$jar" \
+    (cd "$built" && mvn -B -q org.apache.maven.plugins:maven-install-plugin:3.2.0:install-file -Dfile="$jar" \
         -DgroupId=io.millrace -DartifactId="millrace-flink-$version" -Dversion="$release" -Dpackaging=jar \
         -DgeneratePom=true "${@:2}" >&2)
     say "io.millrace:millrace-flink-$version:$release"

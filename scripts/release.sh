@@ -18,6 +18,7 @@ cd "$root"
 changes=$(git status --porcelain) || die "release.sh: a release needs a clone."
 [[ -z $changes ]] || die "release.sh: a release needs a clean commit. Commit or remove these changes:"$'\n'"$changes"
 docker info >/dev/null 2>&1 || die "release.sh: no Docker engine answers, and the image needs one."
+mvn -B -q -f connectors validate || die "release.sh: the jars need JDK 25 and Maven 3.10, or later versions, in PATH."
 
 # The directory appears only when it is complete.
 mkdir -p "$(dirname "$target")"
@@ -40,8 +41,6 @@ docker build --quiet -f "$work/image/docker/Dockerfile" --target node -t "millra
 docker save "millrace-node:$version" | gzip >"$files/millrace-node-$version-image-$(uname -m).tar.gz"
 
 # Maven gets a new directory, because an old one may have classes whose sources are gone.
-{ command -v javac && command -v mvn; } >/dev/null ||
-    install_packages "Java packages" install-flink.log 'openjdk-17-jdk-headless|openjdk-21-jdk-headless' maven
 maven=(mvn -B -q -Dmaven.test.skip "-Dmillrace.build=$work/client" "-Dmillrace.flink.build=$work/flink")
 for flink in 1.20 2.3; do
     "${maven[@]}" -f connectors "-Dflink=$flink" package

@@ -14,13 +14,14 @@
   </licenses>
 
   <properties>
+    <!-- The build needs Java 25, but applications that use a released client may still run on 17. -->
     <maven.compiler.release>17</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <millrace.build>${project.basedir}/target</millrace.build>
-    <grpc.version>1.82.1</grpc.version>
-    <slf4j.version>2.0.17</slf4j.version>
+    <grpc.version>1.86.0</grpc.version>
+    <slf4j.version>2.0.20</slf4j.version>
     <millrace.shaded>${project.build.directory}/millrace-client-shaded-${project.version}</millrace.shaded>
-    <protobuf.version>4.33.5</protobuf.version>
+    <protobuf.version>4.37.1</protobuf.version>
   </properties>
 
   <dependencies>
@@ -43,13 +44,13 @@
     <dependency>
       <groupId>org.jspecify</groupId>
       <artifactId>jspecify</artifactId>
-      <version>1.0.0</version>
+      <version>1.0.1</version>
     </dependency>
     <!-- Only the option `compress` needs this. -->
     <dependency>
       <groupId>com.github.luben</groupId>
       <artifactId>zstd-jni</artifactId>
-      <version>1.5.6-10</version>
+      <version>1.6.0-3</version>
       <optional>true</optional>
     </dependency>
     <dependency>
@@ -69,11 +70,32 @@
   <build>
     <directory>${millrace.build}</directory>
     <plugins>
+      <plugin>
+        <artifactId>maven-enforcer-plugin</artifactId>
+        <version>3.8.0</version>
+        <executions>
+          <execution>
+            <goals>
+              <goal>enforce</goal>
+            </goals>
+            <configuration>
+              <rules>
+                <requireJavaVersion>
+                  <version>25</version>
+                </requireJavaVersion>
+                <requireMavenVersion>
+                  <version>3.10</version>
+                </requireMavenVersion>
+              </rules>
+            </configuration>
+          </execution>
+        </executions>
+      </plugin>
       <!-- Pravega's client has classes in the protocol's own package, and ours must not clash with them.
            So protoc gets a copy of the protocol that names a Java package. -->
       <plugin>
         <artifactId>maven-antrun-plugin</artifactId>
-        <version>3.1.0</version>
+        <version>3.2.0</version>
         <executions>
           <execution>
             <phase>initialize</phase>
@@ -136,9 +158,10 @@
       <plugin>
         <groupId>io.github.ascopes</groupId>
         <artifactId>protobuf-maven-plugin</artifactId>
-        <version>3.10.3</version>
+        <version>5.1.14</version>
         <configuration>
-          <protocVersion>${protobuf.version}</protocVersion>
+          <!-- The code of the newest protoc fails on Protocol Buffers 3.25, which the client supports. -->
+          <protoc>4.33.5</protoc>
           <sourceDirectories>
             <sourceDirectory>${project.build.directory}/proto</sourceDirectory>
           </sourceDirectories>
@@ -156,7 +179,7 @@
       </plugin>
       <plugin>
         <artifactId>maven-compiler-plugin</artifactId>
-        <version>3.14.0</version>
+        <version>3.16.0</version>
         <configuration>
           <compilerArgs>
             <arg>-Xlint:all</arg>
@@ -167,7 +190,7 @@
       </plugin>
       <plugin>
         <artifactId>maven-surefire-plugin</artifactId>
-        <version>3.5.3</version>
+        <version>3.7.0</version>
         <configuration>
           <redirectTestOutputToFile>true</redirectTestOutputToFile>
         </configuration>
@@ -175,7 +198,7 @@
       <!-- The further jars come in the phase after `package`, so that a build of the plain jar stays quick. -->
       <plugin>
         <artifactId>maven-source-plugin</artifactId>
-        <version>3.3.1</version>
+        <version>3.5.0</version>
         <executions>
           <execution>
             <phase>verify</phase>
@@ -187,7 +210,7 @@
       </plugin>
       <plugin>
         <artifactId>maven-javadoc-plugin</artifactId>
-        <version>3.11.2</version>
+        <version>3.12.0</version>
         <configuration>
           <excludePackageNames>io.millrace.proto</excludePackageNames>
           <doclint>all,-missing</doclint>
@@ -206,7 +229,7 @@
       </plugin>
       <plugin>
         <artifactId>maven-shade-plugin</artifactId>
-        <version>3.6.0</version>
+        <version>3.6.2</version>
         <configuration>
           <outputFile>${millrace.shaded}.jar</outputFile>
           <createDependencyReducedPom>false</createDependencyReducedPom>
@@ -271,7 +294,7 @@
       </plugin>
       <plugin>
         <artifactId>maven-install-plugin</artifactId>
-        <version>3.1.4</version>
+        <version>3.2.0</version>
         <executions>
           <execution>
             <id>shaded</id>

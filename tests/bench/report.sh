@@ -18,8 +18,8 @@ esac
 python3 -B "$bench/report.py" --check "$@"
 if [[ " $* " == *" --publish "* ]]; then
     [[ -n ${MILLRACE:-} ]] || "$root/scripts/install-build.sh"
-    install_packages "packages of the peers" install-peers.log 'openjdk-17-jdk-headless|openjdk-21-jdk-headless' maven \
-        zookeeper iproute2 nftables redis-server etcd-server postgresql gnuplot-nox
+    install_packages "packages of the peers" install-peers.log zookeeper iproute2 nftables redis-server etcd-server \
+        postgresql gnuplot-nox
 fi
 if [[ -z ${MILLRACE:-} ]]; then
     "$root/scripts/build.sh" release millrace millrace_check_history millrace_{controller,transaction,table_puts,queue_drain,state,year}_bench

@@ -830,6 +830,12 @@ class PageTest(SystemTest):
         self.assertEqual((done.returncode, done.stdout), (0, "order 3\n"), done.stderr)
 
     @tiers.second
+    def test_the_oldest_libraries_that_the_page_allows(self):
+        oldest = libraries(ROOT / "tests/system/clients/java_client/oldest", Path(BUILD, "oldest"))
+        done = self.run_program(f"{oldest}/*:{BUILD}/driver:{BUILD}/classes", "Orders", self.server())
+        self.assertEqual((done.returncode, done.stdout), (0, "order 1\norder 2\n"), done.stderr)
+
+    @tiers.second
     def test_old_libraries(self):
         """The shaded jar works beside them, and the plain client says what is wrong."""
         maven.run(ROOT / "client/java", f"-Dmillrace.build={BUILD}", "-DskipTests", "verify")
@@ -844,6 +850,9 @@ class PageTest(SystemTest):
             foreign = [name for name in files.namelist() if not name.startswith(own) and not name.endswith("/")]
             legal = re.compile("LICENSE|NOTICE|MANIFEST|THIRD-PARTY")
             self.assertEqual([name for name in foreign if not legal.search(name)], [])
+            # The manual promises Java 17, whose class files have the version 61.
+            classes = [name for name in files.namelist() if name.endswith(".class")]
+            self.assertEqual(max(int.from_bytes(files.read(name)[6:8]) for name in classes), 61)
         server = self.server()
         done = self.run_program(f"{old}/*:{BUILD}/driver:{shaded}", "Orders", server)
         self.assertEqual((done.returncode, done.stdout), (0, "order 1\norder 2\n"), done.stderr)

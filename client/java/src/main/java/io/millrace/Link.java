@@ -209,6 +209,7 @@ final class Link extends ByteToMessageDecoder {
         flows.clear();
     }
 
+    @SuppressWarnings("deprecation") // Netty 4.1 has only the name RCVBUF_ALLOCATOR.
     private void connect(InetAddress found) {
         if (over) return;
         address = found;

@@ -3,6 +3,7 @@ package io.millrace;
 
 import io.millrace.MillraceException.Code;
 import io.netty.channel.EventLoop;
+import io.netty.channel.EventLoopGroup;
 import io.netty.channel.nio.NioEventLoopGroup;
 import io.netty.util.concurrent.DefaultThreadFactory;
 import io.netty.util.concurrent.FastThreadLocalThread;
@@ -45,7 +46,10 @@ final class Loop implements Executor {
         }
     };
 
-    final EventLoop thread = new NioEventLoopGroup(1, THREADS).next();
+    // An application's gRPC may bring Netty 4.1. That lacks the replacement, and the class's own next() of 4.2.
+    @SuppressWarnings({"deprecation", "cast"})
+    final EventLoop thread = ((EventLoopGroup) new NioEventLoopGroup(1, THREADS)).next();
+
     /** Name lookups and the token source may block, so none may queue behind another. A host has one at a time. */
     private final ThreadPoolExecutor blocking = new ThreadPoolExecutor(
             0,
