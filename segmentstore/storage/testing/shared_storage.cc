@@ -121,6 +121,10 @@ std::chrono::nanoseconds SharedStorage::draw_delay() {
     return std::chrono::nanoseconds{random_.between(0, static_cast<std::uint64_t>(faults_.delay_max.count()) + 1)};
 }
 
+std::unique_ptr<SharedStorage::Client> SharedStorage::open(Clock& clock) {
+    return std::make_unique<Client>(*this, clock);
+}
+
 Task<Result<void>> SharedStorage::Client::call() {
     co_await sleep_for(clock_, storage_.draw_delay());
     if (dead_) co_return Error{ErrorCode::kClosed, "the process is dead"};

@@ -44,7 +44,7 @@ public:
 
     class Client;
     // Returns one process's client, whose calls wait on `clock`.
-    std::unique_ptr<Client> open(Clock& clock) { return std::make_unique<Client>(*this, clock); }
+    std::unique_ptr<Client> open(Clock& clock);
 
     // Late effects outlast any process, so they need the world's executor and clock. Both outlive the storage.
     void allow_late_effects(Executor executor, Clock& clock);
