@@ -218,7 +218,7 @@ private:
         // Of two entries with one key, the last counts.
         std::vector<std::string> keys(static_cast<std::size_t>(access.FieldSize(message, field)));
         std::map<std::string_view, int> last;
-        for (int i = 0; std::string & text : keys) {
+        for (int i = 0; std::string& text : keys) {
             if (!MessagePrinter{codec_, walk_, text}.print_one(access.GetRepeatedMessage(message, field, i), key, -1)) {
                 return false;
             }

@@ -56,7 +56,7 @@ Task<Result<void>> PartitionCuts::load() {
         (index.is_in_prelude(segment) ? partition.prelude : partition.segments).push_back(segment);
     }
     store::PreludeList list{store_, name_, stream_->record.topic()};
-    for (int number = 0; Partition & partition : partitions_)
+    for (int number = 0; Partition& partition : partitions_)
         MR_CO_TRY_VOID(co_await load_parts(list, number++, partition));
     co_return ok();
 }

@@ -12,8 +12,8 @@ telemetry::Labels read_from(const char* source) { return {{"source", source}}; }
 }  // namespace
 
 ContainerMetrics::ContainerMetrics(ContainerId id)
-    : appended_events{telemetry::counter("millrace_segmentstore_appended_events_total", "Events committed",
-                                         of_container(id))},
+    : appended_events{
+          telemetry::counter("millrace_segmentstore_appended_events_total", "Events committed", of_container(id))},
       appended_bytes{telemetry::counter("millrace_segmentstore_appended_bytes_total", "Bytes of events committed",
                                         of_container(id))},
       append_seconds{telemetry::histogram("millrace_segmentstore_append_seconds",

@@ -75,7 +75,7 @@ Number number_in_receipt(std::string_view text) {
 void add_locks(const Taken& taken, records::QueueReply& reply) {
     reply.set_lock_ms(taken.lock.count());
     reply.set_delivery_limit(taken.delivery_limit);
-    for (std::size_t range = 0; records::QueueReply::Record & one : *reply.mutable_records()) {
+    for (std::size_t range = 0; records::QueueReply::Record& one : *reply.mutable_records()) {
         while (taken.ranges.at(range).last < one.offset()) ++range;
         one.set_deliveries(taken.ranges[range].deliveries);
     }

@@ -125,7 +125,7 @@ void expect_long_lists_to_fit(kafka::Version version) {
     }
 }
 
-TEST(KafkaFuzz, TheBoundOnListsAdmitsNamesOfOneLetterInEach){
+TEST(KafkaFuzz, TheBoundOnListsAdmitsNamesOfOneLetterInEach) {
 #define MR_STRETCH_VERSIONS(name, key, first, last, flexible)            \
     for (kafka::Version version = (first); version <= (last); ++version) \
         expect_long_lists_to_fit<kafka::name##Request, kafka::name##Response>(version);
