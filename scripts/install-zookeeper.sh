@@ -24,7 +24,7 @@ fi
 
 # The other jars are BookKeeper's, or native code without which Netty uses the JDK's sockets and TLS.
 install -D -m 644 -t "$home/lib" "$downloads"/lib/{zookeeper,commons-{cli,io},metrics-core,snappy-java,slf4j,log4j}-*.jar \
-    "$downloads"/lib/netty-{buffer,codec,common,handler,resolver,transport{,-classes-epoll,-native-unix-common}}-[0-9]*.jar
+    "$downloads"/lib/netty-{buffer,codec-base,common,handler,resolver,transport{,-classes-epoll,-native-unix-common}}-[0-9]*.jar
 install -m 644 -t "$home" "$project"/{zookeeper.cfg,log4j2.properties}
 install -D -m 644 "$root/cmake/debian/zookeeper/copyright" "$1/share/doc/millrace-zookeeper/copyright"
 install -D "$root/scripts/zookeeper_launcher.sh" "$1/bin/millrace-zookeeper"

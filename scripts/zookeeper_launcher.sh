@@ -13,6 +13,8 @@ Options for Java, such as -Xmx4g, go into the variable JAVA_TOOL_OPTIONS."
 program=$(readlink -f -- "$0")
 home=${program%/*/*}/share/millrace-zookeeper
 java=(java -XX:+ExitOnOutOfMemoryError -XX:-UsePerfData -cp "$home/lib/*")
+# Java 25 would warn of Netty's and Snappy's access to native code and memory. Java 17 accepts these spellings too.
+java+=(--enable-native-access=ALL-UNNAMED -Dsun.misc.unsafe.memory.access=allow)
 
 # fail CODE MESSAGE. systemd does not restart the server after the code 2, which ZooKeeper also has for bad settings.
 fail() {
@@ -51,7 +53,7 @@ init() {
 
 serve() {
     [[ -e $directory/server.cfg ]] || fail 2 "$directory has no server.cfg. Run 'millrace-zookeeper init' first."
-    command -v java >/dev/null || fail 2 "ZooKeeper needs Java. Install a runtime of version 11 or later."
+    command -v java >/dev/null || fail 2 "ZooKeeper needs Java. Install a runtime of version 17 or later."
     cd "$directory"
     # ZooKeeper reads one file, in which the last line for a setting counts.
     { echo "# Each start writes this file. Edit server.cfg instead." && cat "$home/zookeeper.cfg" server.cfg; } >zoo.cfg

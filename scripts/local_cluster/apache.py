@@ -16,7 +16,8 @@ ZOOKEEPER = "org.apache.zookeeper.server.ZooKeeperServerMain"
 BOOKIE = "org.apache.bookkeeper.server.Main"
 SHELL = "org.apache.bookkeeper.bookie.BookieShell"
 # A bookie opens its port before it registers, so only its log tells when it is ready.
-BOOKIE_READY = "Started component bookie-server"
+# The rest of that line differs between versions.
+BOOKIE_READY = "Started component"
 
 
 def java(memory_mb: int) -> list[str]:
@@ -50,6 +51,9 @@ def _virtual_machine(memory_mb: int) -> list[str]:
         "-XX:TieredStopAtLevel=1",
         "-XX:-UsePerfData",
         "-Djava.net.preferIPv4Stack=true",
+        # Java 25 would warn of the libraries' access to native code and memory. Java 17 accepts these spellings too.
+        "--enable-native-access=ALL-UNNAMED",
+        "-Dsun.misc.unsafe.memory.access=allow",
     ]
 
 

@@ -92,10 +92,11 @@ class StartScriptTest(SystemTest):
         return self.enterContext(subprocess.Popen(command, stdin=subprocess.PIPE, stdout=log, text=True))
 
     def test_each_kind_of_failed_start_ends_the_process(self):
+        started_in_4_17 = "Started component bookie-server"
         started_in_4_18 = "Started component {component=bookie-server}"
         for sign, *false_report in (
-            ("Closed RequestProcessor", apache.BOOKIE_READY),
-            ("Failed to start Component: bookie-server", apache.BOOKIE_READY),
+            ("Closed RequestProcessor", started_in_4_17),
+            ("Failed to start Component: bookie-server", started_in_4_17),
             ("Closed RequestProcessor {}", started_in_4_18),
             ("Failed to start component {component=bookie-server}", started_in_4_18),
             ('Exception in thread "main" java.lang.IllegalStateException',),

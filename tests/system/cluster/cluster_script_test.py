@@ -169,7 +169,7 @@ class ClusterScriptTest(SystemTest):
         self.done(self.cluster("kill", "2"))
         self.done(self.cluster("restart", "1"))
         log = Path(self.directory, CLUSTER, "bookie3.log")
-        wait_for(lambda: log.read_text().count("Started component bookie-server") == 2, "bookie 3 to return")
+        wait_for(lambda: log.read_text().count("Started component") == 2, "bookie 3 to return")
         self.assertEqual(everything.keys() - self.running().keys(), {"node2", "bookie2"})
         self.write_stop_and_read(controllers)
 
