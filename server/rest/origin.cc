@@ -12,8 +12,8 @@ namespace {
 
 // A browser always sends Accept-Language, and a page cannot remove it. The others are further signs.
 bool is_from_browser(const Headers& headers) {
-    // Node's fetch() sends Accept-Language too, with Sec-Fetch-Mode. A page cannot set that header, and a browser sends
-    // it only together with Sec-Fetch-Site.
+    // Some versions of Node's fetch() send Accept-Language with Sec-Fetch-Mode. A page cannot set that header, and a
+    // browser sends it only together with Sec-Fetch-Site.
     return (headers.contains("accept-language") && !headers.contains("sec-fetch-mode")) || headers.contains("origin") ||
            headers.contains("referer") || headers.contains("sec-fetch-site") ||
            header_of(headers, "user-agent").starts_with("Mozilla/");

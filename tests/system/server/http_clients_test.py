@@ -205,9 +205,12 @@ class FormTest(ClientsCase):
         program = """const dns = require("dns"), lookup = dns.lookup;
             dns.lookup = (name, ...rest) => lookup("127.0.0.1", ...rest);
             fetch(process.argv[1]).then((reply) => console.log(reply.status));"""
-        url = f"http://millrace.test:{self.running.ports[2]}/v1/scopes"
-        fetched = subprocess.run(["node", "-e", program, url], capture_output=True)
-        self.assertEqual(fetched.stdout, b"200\n", fetched.stderr)
+        for host, status in (("b.example.com", b"200\n"), ("millrace.test", b"403\n")):
+            url = f"http://{host}:{self.running.ports[2]}/v1/scopes"
+            fetched = subprocess.run(["node", "-e", program, url], capture_output=True)
+            self.assertEqual(fetched.stdout, status, fetched.stderr)
+        # Older versions of Node send a header that no page can set.
+        self.answers(ask({"Host": "other.example.com", "Accept-Language": "*", "Sec-Fetch-Mode": "cors"}), 200)
 
 
 @tiers.second
