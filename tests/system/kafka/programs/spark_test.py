@@ -14,7 +14,7 @@ from lib.kafka import JAVA
 from lib.kafka_programs import INSTALLED, PAGE, SOURCES, ProgramCase, Record, jars, recipe
 from lib.released_topics import ReleasedTopics, archives, serve
 
-VERSION = "4.2.1"
+VERSION = "4.3.0"
 
 
 def install_spark():

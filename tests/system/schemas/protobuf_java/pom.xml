@@ -10,7 +10,7 @@
     <dependency>
       <groupId>com.google.protobuf</groupId>
       <artifactId>protobuf-java</artifactId>
-      <version>4.33.5</version>
+      <version>4.37.1</version>
     </dependency>
   </dependencies>
 </project>
