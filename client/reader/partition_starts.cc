@@ -9,7 +9,7 @@ namespace millrace::client {
 
 Task<std::vector<std::int64_t>> find_partition_starts(ClientCore& client, StreamName stream) {
     std::vector<std::int64_t> starts;
-    const Result<bool> is_topic = co_await ask_if_topic(client.controller, stream, client.controller.briefly());
+    const Result<bool> is_topic = co_await ask_if_topic(client.controller, stream, client.controller.normally());
     if (!is_topic || !*is_topic) co_return starts;
     const Result<TopicDescription> topic = co_await describe_topic(client, std::move(stream));
     if (!topic) co_return starts;
