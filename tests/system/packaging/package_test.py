@@ -168,6 +168,8 @@ class PackageTest(ExamplesTest):
             "-Wextra",
             "-Werror",
             "-Wno-unused-variable",
+            # At its next level, GCC 16 wrongly warns of a nested initializer list behind &&.
+            *(["-Wdangling-pointer=1"] if compiler == "g++" else []),
             f"-I{self.prefix}/include",
             "-x",
             "c++",
