@@ -29,6 +29,12 @@ jobs:
       - run: |
           apt-get update && apt-get install -y --no-install-recommends ca-certificates docker.io git
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - name: Install JDK 25 and Maven 3.10, which Debian 12 lacks
+        run: |
+          tools=$(docker create maven:3.10-eclipse-temurin-25)
+          docker cp "$tools:/opt/java/openjdk" /opt/java && docker cp "$tools:/usr/share/maven" /opt/maven
+          echo JAVA_HOME=/opt/java >>"$GITHUB_ENV"
+          printf '%s\n' /opt/java/bin /opt/maven/bin >>"$GITHUB_PATH"
       - uses: actions/checkout@v7
         with:
           # The version of the packages comes from the tag.

@@ -97,7 +97,7 @@ find_package(Millrace) makes Millrace::testing.")
 set(CPACK_DEBIAN_ZOOKEEPER_PACKAGE_SECTION database)
 set(CPACK_DEBIAN_ZOOKEEPER_PACKAGE_ARCHITECTURE all)
 set(CPACK_DEBIAN_ZOOKEEPER_PACKAGE_SHLIBDEPS OFF)
-set(CPACK_DEBIAN_ZOOKEEPER_PACKAGE_DEPENDS "adduser, default-jre-headless | java11-runtime-headless")
+set(CPACK_DEBIAN_ZOOKEEPER_PACKAGE_DEPENDS "adduser, default-jre-headless | java17-runtime-headless")
 set(CPACK_DEBIAN_ZOOKEEPER_PACKAGE_CONTROL_EXTRA ${CMAKE_CURRENT_SOURCE_DIR}/zookeeper/postinst
   ${CMAKE_CURRENT_SOURCE_DIR}/zookeeper/prerm ${CMAKE_CURRENT_SOURCE_DIR}/zookeeper/postrm)
 set(CPACK_COMPONENT_ZOOKEEPER_DESCRIPTION "Apache ZooKeeper for a Millrace cluster
