@@ -65,10 +65,8 @@ if(NOT MILLRACE_SANITIZER)
   target_link_options(millrace PRIVATE ${MILLRACE_JEMALLOC} -lstdc++ -lc $<TARGET_FILE:RocksDB::rocksdb-shared>
     $<TARGET_FILE:OpenSSL::Crypto> LINKER:--whole-archive,${folder}/libprotobuf.a,--no-whole-archive ${archives}
     LINKER:--as-needed)
-else()
-  target_link_libraries(millrace PRIVATE $<TARGET_OBJECTS:millrace_byte_buffer>)
 endif()
-target_link_libraries(millrace PRIVATE millrace_cli)
+target_link_libraries(millrace PRIVATE $<TARGET_OBJECTS:millrace_byte_buffer> millrace_cli)
 set_target_properties(millrace PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin UNITY_BUILD OFF)
 add_dependencies(millrace_system_tests millrace)
 install(TARGETS millrace RUNTIME COMPONENT server)

@@ -43,9 +43,9 @@ if(NOT MILLRACE_CLIENT_ONLY)
   target_link_libraries(millrace_pch_tests PRIVATE GTest::gmock GTest::gtest)
 endif()
 
-# Without optimisation, a ByteBuffer makes several calls for each byte that it gains or loses. The linker keeps this copy of
-# its code, because CMake puts objects before libraries.
-if(MILLRACE_SANITIZER)
+# Unless it is optimised for speed, a growing ByteBuffer moves its bytes one at a time. The linker keeps this copy of its
+# code, because CMake puts objects before libraries.
+if(NOT MILLRACE_CLIENT_ONLY)
   add_library(millrace_byte_buffer OBJECT EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/cmake/byte_buffer.cc)
   millrace_compile(millrace_byte_buffer speed NO_PCH)
   target_compile_options(millrace_byte_buffer PRIVATE -O2)
@@ -144,9 +144,7 @@ function(millrace_test name)
   endif()
   list(TRANSFORM TEST_USES PREPEND millrace_)
   target_link_libraries(${target} PRIVATE GTest::gmock GTest::gtest GTest::gtest_main ${TEST_USES} ${TEST_LIBRARIES})
-  if(TARGET millrace_byte_buffer)
-    target_link_libraries(${target} PRIVATE $<TARGET_OBJECTS:millrace_byte_buffer>)
-  endif()
+  target_link_libraries(${target} PRIVATE $<TARGET_OBJECTS:millrace_byte_buffer>)
   if(NOT MILLRACE_SANITIZER OR MILLRACE_SANITIZER STREQUAL TEST_SANITIZER)
     add_dependencies(millrace_tests ${target})
     set(built_here ";checked")

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Optimised copies of the loops over single bytes, for the builds with a sanitizer (see MillraceRoom.cmake).
+// Optimised copies of the loops over single bytes, which the linker prefers (see MillraceRoom.cmake).
 #include <cstddef>
 #include <vector>
 
