@@ -3,6 +3,7 @@
 
 import base64
 import os
+import re
 import socket
 import unittest
 
@@ -70,7 +71,7 @@ class ChangeOfLogTest(ClusterCase):
         listed = ensemble.shell("listledgers", "-meta")
         ours = listed.count(f"application=base64:{base64.b64encode(b'millrace').decode()}")
         self.assertGreater(ours, 0)
-        self.assertEqual(ours, listed.count("ledgerID: "))
+        self.assertEqual(ours, len(re.findall(r"ListLedgersCommand .*\bledgerId=", listed)))
 
 
 if __name__ == "__main__":
