@@ -21,6 +21,7 @@ trap 'rm -rf --one-file-system "$tree"' EXIT
 # Other users need this directory as their root too.
 chmod 755 "$tree"
 debootstrap --variant=minbase "$release" "$tree" "${@:2:1}"
+add_security_archive "$tree"
 # A network without registries often has a proxy, so the image trusts the authorities that this machine trusts.
 [[ ! -d /usr/local/share/ca-certificates ]] || cp -rL /usr/local/share/ca-certificates "$tree/usr/local/share/"
 rm -f "$tree"/var/cache/apt/archives/*.deb

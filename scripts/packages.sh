@@ -66,8 +66,13 @@ $(for package in "${missing[@]}"; do known "$package"; done | paste -sd ' ')"
     if ! "${apt[@]}" install --no-install-recommends "${names[@]}" >>"$log" 2>&1; then
         tail -n 15 "$log" >&2
         die "$what: apt-get could not install: ${names[*]}. The whole log is $log. Millrace needs the packages of \
-Debian 12 (bookworm) or 13 (trixie), main: check the sources in /etc/apt and the network, then run this again."
+Debian 12 (bookworm) or 13 (trixie), main and security: check the sources in /etc/apt and the network, then run this again."
     fi
+}
+
+# add_security_archive ROOT: debootstrap leaves it out, unlike Debian's installer and images. Debian 12 has clang 22 there.
+add_security_archive() {
+    sed -i -E 'p; s|^deb (\S+[^/ ])/? (\S+) |deb \1-security \2-security |' "$1/etc/apt/sources.list"
 }
 
 # Checks the executable that the variable MILLRACE names, if it is set, and makes its path absolute. It may also name a

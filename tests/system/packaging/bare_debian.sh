@@ -28,6 +28,7 @@ bare_debian() {
         echo "== a bare Debian ($release) in $machine, from $mirror"
         debootstrap --variant=minbase --include="$3" "$release" "$machine" "$mirror" >"$machine.log" 2>&1 ||
             { tail -n 5 "$machine.log" >&2; exit 1; }
+        (source "$here/scripts/packages.sh" && add_security_archive "$machine")
         echo "$release" >"$machine.made"
     fi
     [[ $(<"$machine.made") == "$release" ]] || { echo "$program: $machine is a Debian $(<"$machine.made"), not $release" >&2; exit 2; }
