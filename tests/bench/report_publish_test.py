@@ -237,7 +237,7 @@ class PublishTest(unittest.TestCase):
         self.assertIn("idle: FAILED to give idle resident MiB\n", self.complaints.getvalue())
         self.assertIn("| 61 (50 to 70) | at most 60 | **missed** |", self.page(TARGETS))
 
-    def test_the_readme_has_a_fact_and_its_plot(self):
+    def test_the_pages_have_a_fact_and_its_plot(self):
         samples = samples_of("flink", "seconds until the parallelism rises", 50, at_most=45)
         samples += samples_of("flink", "seconds until the stream splits", 3)
         curve = {"scenario": "flink", "figure": "seconds, load, segments and parallelism"}
@@ -245,7 +245,7 @@ class PublishTest(unittest.TestCase):
         self.publish("elastic")
         self.assertIn("splits after **3 s**, and its Flink job grows after 50 s.", self.page("README.md"))
         self.assertIn(f"- The part `{HEADLINES[0].figures[0].part}` is not measured.", self.page("README.md"))
-        self.assertIn("](docs/figures/flink.svg)", self.page("README.md"))
+        self.assertIn("](figures/flink.svg)", self.page("docs/performance.md"))
         self.assertIn(">4,000<", self.page("docs/figures/flink.svg"))
         data = report_data.load(self.root)
         self.assertEqual(report_pages.outdated_plots(self.root, data), [])

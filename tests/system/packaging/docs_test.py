@@ -278,10 +278,14 @@ class OldVersionsTest(unittest.TestCase):
 
 
 class ReadmeTest(unittest.TestCase):
-    def test_its_cpp_is_an_excerpt_of_the_program_that_the_package_test_runs(self):
+    def test_its_cpp_is_an_excerpt_of_the_program_that_the_package_test_compiles(self):
         excerpt, program = (
-            [line.strip() for line in re.search(r"(?s)```c\+\+\n(.+?)```", text_of(page))[1].splitlines() if line]
-            for page in ("README.md", "docs/use/cpp.md")
+            [
+                line.strip()
+                for line in re.search(r"(?s)```c(?:\+\+|pp)\n(.+?)```", text_of(page))[1].splitlines()
+                if line
+            ]
+            for page in ("README.md", "docs/use/state.md")
         )
         self.assertEqual([line for line in program if line in excerpt], excerpt)
 
