@@ -100,6 +100,19 @@ int print_reference() {
     return print_line(line, page) ? kDone : kFailed;
 }
 
+// CLI11 takes a number with a leading zero for octal, so --skip 010 would skip eight lines.
+void read_numbers_as_decimal(CLI::App& command) {
+    const std::vector<std::string_view> numeric = split("N K W BYTES EVENTS_PER_S MIB PORT RATE SECONDS VERSION", " ");
+    const auto without_zeros = [](std::string text) {
+        if (text.empty() || text.find_first_not_of("0123456789") != text.npos) return text;
+        return text.substr(std::min(text.find_first_not_of('0'), text.size() - 1));
+    };
+    for (CLI::Option* option : command.get_options()) {
+        if (std::ranges::count(numeric, type_of(*option)) > 0) option->transform(without_zeros);
+    }
+    for (CLI::App* below : command.get_subcommands({})) read_numbers_as_decimal(*below);
+}
+
 }  // namespace
 
 int run(const std::vector<std::string>& given) {
@@ -130,6 +143,7 @@ int run(const std::vector<std::string>& given) {
         }
     }
     spell_out_record_headers(arguments);
+    read_numbers_as_decimal(app);
     if (auto problem = check_command_words(app, arguments, line.command)) return complain(line.command, *problem);
     try {
         std::vector<std::string> reversed{arguments.rbegin(), arguments.rend()};

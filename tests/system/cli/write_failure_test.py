@@ -201,6 +201,14 @@ class WriteFailureTest(SystemTest):
         self.assertRegex(said, GO_ON.pattern + "|no line is stored for certain: begin again")
         self.assertRegex(said, r"acknowledged \d+ events\n$")
 
+    def test_a_number_with_leading_zeros_is_decimal(self):
+        server = self.server()
+        self.stream_on(server)
+        lines = b"".join(b"%d\n" % number for number in range(1, 31))
+        self.done(run("write", "s/t", "--key", "007", "--skip", "010", stdin=lines, controller=server.controller))
+        read = self.done(run("read", "s/t", "--count=011", controller=server.controller))
+        self.assertEqual(list(map(int, read.out.split())), list(range(11, 22)))
+
     def test_lines_that_are_passed_over(self):
         server = self.server()
         self.stream_on(server)
