@@ -28,8 +28,11 @@ cat /usr/share/ca-certificates/mozilla/*.crt >"$tree/libexec/ca-certificates.crt
 "$root/scripts/librdkafka.sh" "$tree/libexec/lib" "$licences"
 "$root/scripts/install-zookeeper.sh" "$tree"
 
-# A newer GCC puts its libstdc++ before Debian's, for which package.sh has built the program.
-debians=/usr/lib/$(/usr/bin/g++ -print-multiarch)
+# A newer GCC puts its libraries before Debian's, for which package.sh has built the program.
+debians=$work/debians
+mkdir "$debians"
+ln -s "$(dpkg-query --listfiles libstdc++6 | grep '/libstdc++\.so\.6\.[0-9.]*$')" "$debians/libstdc++.so.6"
+ln -s "$(dpkg-query --listfiles libgcc-s1 | grep '/libgcc_s\.so\.1$')" "$debians/"
 mapfile -t libraries < <(LD_LIBRARY_PATH=$debians ldd "$tree"/libexec/lib/* | awk '$2 == "=>" { print $3 }' | sort -u)
 cp --dereference "${libraries[@]}" "$tree/libexec/lib/"
 # dpkg knows some of the files below /lib, and others below /usr/lib.
