@@ -8,7 +8,7 @@ root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 logs=$root/build/logs
 # install-build.sh puts CMake here on a machine that lacks a recent one.
 own_cmake=${MILLRACE_CMAKE_DIR:-$root/build/cmake}
-[[ ! -d $own_cmake ]] || PATH=$own_cmake/cmake/data/bin:$PATH
+[[ $PATH == *"$own_cmake/cmake/data/bin:"* ]] || PATH=$own_cmake/cmake/data/bin:$PATH
 # The scripts call each other, and a message names the one that the user typed.
 export FIRST_SCRIPT=${FIRST_SCRIPT:-scripts/${0##*/}}
 
