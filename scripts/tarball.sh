@@ -33,6 +33,8 @@ debians=$work/debians
 mkdir "$debians"
 ln -s "$(dpkg-query --listfiles libstdc++6 | grep '/libstdc++\.so\.6\.[0-9.]*$')" "$debians/libstdc++.so.6"
 ln -s "$(dpkg-query --listfiles libgcc-s1 | grep '/libgcc_s\.so\.1$')" "$debians/"
+LD_LIBRARY_PATH=$debians "$build/bin/millrace" --version >/dev/null ||
+    die "tarball.sh: the program needs newer libraries than Debian's. Build it with scripts/package.sh."
 mapfile -t libraries < <(LD_LIBRARY_PATH=$debians ldd "$tree"/libexec/lib/* | awk '$2 == "=>" { print $3 }' | sort -u)
 cp --dereference "${libraries[@]}" "$tree/libexec/lib/"
 # dpkg knows some of the files below /lib, and others below /usr/lib.
