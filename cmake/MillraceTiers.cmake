@@ -10,12 +10,14 @@ endif()
 set(MILLRACE_TEST_PYTHON ${PROJECT_SOURCE_DIR}/build/venv/bin/python)
 
 # Each of these makes what its tier and the earlier ones need; millrace_tests is that of the night. millrace_system_tests
-# makes what the tests of real servers need.
+# makes what the tests of real servers need, and millrace_night_system_tests adds what only those of the night need.
 add_custom_target(millrace_tests)
 add_custom_target(millrace_second_tier)
 add_custom_target(millrace_first_tier)
 add_custom_target(millrace_system_tests)
-add_dependencies(millrace_tests millrace_second_tier)
+add_custom_target(millrace_night_system_tests)
+add_dependencies(millrace_night_system_tests millrace_system_tests)
+add_dependencies(millrace_tests millrace_second_tier millrace_night_system_tests)
 add_dependencies(millrace_second_tier millrace_first_tier)
 add_dependencies(millrace_first_tier millrace_system_tests)
 

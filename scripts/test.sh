@@ -129,14 +129,14 @@ name_skipped() {
 # the processors idle for much of the time, and the target compiles in those gaps: the kernel runs a process of the idle
 # class only when no other wants to run. The part that needs the target finishes that build, and reports its errors.
 compiler=
-servers=(millrace_system_tests)
+servers=millrace_system_tests
 servers_built=$logs/servers-built
 compile_in_gaps() {
     rm -f "$servers_built"
     # The job gets a process group, so that one signal ends all of it.
     set -m
     {
-        "$root/scripts/build.sh" release "${servers[@]}" && touch "$servers_built" && (($# > 0)) &&
+        "$root/scripts/build.sh" release "$servers" && touch "$servers_built" && (($# > 0)) &&
             exec chrt --idle 0 ninja -C "$root/build/release" -j "$jobs" -k 0 "$1" >"$logs/build-in-gaps.log" 2>&1
     } </dev/null &
     compiler=$!
@@ -213,7 +213,7 @@ later_tier() {
 }
 test_second() { later_tier second millrace_second_tier; }
 test_night() {
-    servers+=(millrace_real_bookies)
+    servers=millrace_night_system_tests
     later_tier nightly millrace_tests
 }
 test_tidy() {

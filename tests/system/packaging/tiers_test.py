@@ -75,6 +75,14 @@ class TiersTest(SystemTest):
             source = (folder / program).read_text()
             self.assertTrue("tiers.main()" in source and re.search(r"@tiers\.(second|both)", source), program)
 
+    def test_each_program_of_a_system_test_is_built_before_the_tests_begin(self):
+        """The other targets of a tier compile beside the tests, so a test that needed one of them would race with it."""
+        text = (ROOT / "tests/system/CMakeLists.txt").read_text()
+        programs = re.findall(r"add_(?:executable|library)\((\S+)", text)
+        self.assertTrue(programs)
+        for program in programs:
+            self.assertRegex(text, rf"add_dependencies\(millrace_(night_)?system_tests {re.escape(program)}\)")
+
 
 class ScriptsTest(SystemTest):
     """Runs scripts/test.sh and .ci/run with the real ctest, on stand-ins for the tests and the other scripts."""
