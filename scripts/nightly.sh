@@ -391,6 +391,8 @@ night_upgrade() {
     export OLDER_MILLRACE=$older/build/release/bin/millrace
     if [[ ! -x $OLDER_MILLRACE ]]; then
         prepare eval "mkdir -p ${older@Q} && git archive $last_release | tar -x -C ${older@Q}"
+        # A release may need another compiler than this tree.
+        prepare "$older/scripts/install-build.sh"
         prepare "$older/scripts/build.sh" release millrace
     fi
     check "$python" -B tests/system/cluster/moves_test.py RollingUpgradeTest
