@@ -56,10 +56,8 @@ BUSY_SECONDS = 10
 ROUND_MINUTES_MAX = 40
 JAVA = ("java", "mvn")
 KAFKA_QUICK = ("--cold", "--seconds", "1", "--shapes", "100-12")
-BYTES_QUICK = (
-    *("--megabytes", "10", "--windows", "2", "--warm-ups", "0"),
-    *("--bursts", "2", "--burst-megabytes", "20", "--pause-seconds", "1"),
-)
+BYTES = ("storage", "network")
+BURSTS = ("disks", "--rounds", "1")
 
 
 class Part:
@@ -142,7 +140,21 @@ PARTS = [
     Part("segments-idle", "many_segments_bench", ("idle",), ("idle", "--segments", "1000")),
     Part("catch_up", "catch_up_bench", (), ("--gigabytes", "0.5", "--alone-seconds", "2")),
     Part("replay", "replay_bench", (), ("--megabytes", "100", "--backlog", "100", "--loops", "1"), needs=["kcat"]),
-    Isolated("bytes", "bytes_bench", (), BYTES_QUICK, needs=["kcat"]),
+    Isolated(
+        "bytes",
+        "bytes_bench",
+        BYTES,
+        (*BYTES, "--megabytes", "10", "--windows", "2", "--warm-ups", "0"),
+        needs=["kcat"],
+    ),
+    # This part only counts bytes, and its pauses take ten minutes, so it has one round.
+    Isolated(
+        "bursts",
+        "bytes_bench",
+        BURSTS,
+        (*BURSTS, "--bursts", "2", "--burst-megabytes", "20", "--pause-seconds", "1"),
+        rounds=0,
+    ),
     Part("compaction", "compaction_bench", (), ("--megabytes", "200", "--alone-seconds", "2")),
     Part("scale-pause", "scale_pause_bench", (), ("--scales", "3")),
     Part(

@@ -23,7 +23,7 @@ LOADS = {
     "replay/faults": "a replay from an S3 that stalls, or through a slow link",
     "bytes": "events in long-term storage",
     "bytes/network": "JSON on three nodes",
-    "bytes/disks": "bursts on three nodes, without compression",
+    "bursts": "bursts on three nodes, without compression",
     "kills": "a server killed under load",
     "kafka-cluster": "Kafka's Java client, three nodes",
     "kafka-defaults": "Kafka's clients with their defaults, three nodes",
