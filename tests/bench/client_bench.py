@@ -120,7 +120,7 @@ class ClientBench:
         )
         p50, p99 = bounds["synced_ping_pong_p50_us"], bounds["synced_ping_pong_p99_us"]
         add = self.figures.adder("B2", ", C++ client")
-        add("append p50 of sync and ping-pong", blocking["p50"] / p50, at_most=1.5)
+        add("append p50 of sync and ping-pong", blocking["p50"] / p50, at_most=1.3)
         add("append p99 of sync and ping-pong", blocking["p99"] / p99)
         add("append p50, us", blocking["p50"])
         add("append p99, us", blocking["p99"])

@@ -28,7 +28,7 @@ from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
 
 from figures import BenchParser, Figures, positive, rotated
-from peers_bench import CLASSPATH, JavaClient, at_once, obstacle, resident_bytes, settle
+from peers_bench import CLASSPATH, JavaClient, obstacle, resident_bytes, settle
 from peers_clusters import KafkaCluster, MillraceCluster
 from peers_loads import OURS
 from peers_servers import BUILD, HOST, PROJECTS, QUICK_DELETION, Kafka, Millrace, jars, properties
@@ -42,6 +42,8 @@ from lib.sample_events import short_clicks
 SCENARIO = "B21"
 SCENARIOS = ("defaults", "rate", "read", "transactions", "kill", "idle")
 KAFKA = "Kafka"
+# Kafka does not compress history, so the targets of `defaults` judge a second cluster that does not either.
+UNCOMPRESSED = f"{OURS} without compression"
 OUR_PORT = "9292"
 
 Result = dict[str, Any]
@@ -166,11 +168,21 @@ class Bench:
 
         self.arguments, self.figures = arguments, Figures(arguments.json)
         self.is_cluster = arguments.nodes == 3
-        ours = make(MillraceCluster if self.is_cluster else Millrace, "millrace", "--kafka-port", OUR_PORT)
+
+        def start_ours(name: str, *options: str) -> System:
+            kind = MillraceCluster if self.is_cluster else Millrace
+            ours = make(kind, name.replace(" ", "-"), "--kafka-port", OUR_PORT, *options)
+            ours.start()
+            hosts = ours.hosts.values() if self.is_cluster else [HOST]
+            return System(name, ours, ",".join(f"{host}:{OUR_PORT}" for host in hosts))
+
         kafka = make(KafkaCluster if self.is_cluster else Kafka, "kafka")
-        at_once(lambda start: start(), (ours.start, lambda: kafka.start(**QUICK_DELETION)))
-        address = ",".join(f"{host}:{OUR_PORT}" for host in (ours.hosts.values() if self.is_cluster else [HOST]))
-        self.systems = [System(OURS, ours, address), System(KAFKA, kafka, kafka.address)]
+        kafka.start(**QUICK_DELETION)
+        self.systems = [start_ours(OURS), System(KAFKA, kafka, kafka.address)]
+        self.judged = OURS
+        if self.is_cluster and arguments.scenarios == ["defaults"]:
+            self.systems.append(start_ours(UNCOMPRESSED, "--storage-compression", "off"))
+            self.judged = UNCOMPRESSED
         # Both servers get the same compiled client.
         self.client = make(JavaClient, "client")
 
@@ -187,7 +199,7 @@ class Bench:
         values = {system.name: value(results[system.name]) for system in self.systems}
         for name, each in values.items():
             self.figures.add(SCENARIO, f"{figure}: {name}", each)
-        self.figures.add(SCENARIO, f"{figure}: {OURS} / {KAFKA}", values[OURS] / values[KAFKA], **target)
+        self.figures.add(SCENARIO, f"{figure}: {self.judged} / {KAFKA}", values[self.judged] / values[KAFKA], **target)
 
     def warm(self, what: str, topic: Topic, command: tuple, events_min: int = 0) -> None:
         def turn() -> tuple[int, tuple[float, ...]]:
@@ -227,10 +239,11 @@ class Bench:
                 self.warm_default(pairs[load][1], load)
             for load, topics in reversed(pairs.items()):
                 # This starts Millrace's tiering, whose cost the turns must include.
-                topics[0].turn(load, self.arguments.seconds / 8)
+                for topic in topics[::2]:
+                    topic.turn(load, self.arguments.seconds / 8)
                 for results in self.rounds(topics, lambda topic: topic.turn(load, self.arguments.seconds / 10)):
                     self.compare(f"{load.title}, records/s", results, rate_of)
-                    self.compare_costs(load.title, results, **({"at_most": 0.5} if load == STEADY else {}))
+                    self.compare_costs(load.title, results, **({"at_most": 0.35} if load == STEADY else {}))
                     self.compare(
                         f"{load.title}, us of client CPU",
                         results,
@@ -238,9 +251,9 @@ class Bench:
                     )
         for figure, worst, target in (
             ("records/s", min, {"at_least": 2}),
-            ("us of server CPU", max, {"at_most": 0.333}),
+            ("us of server CPU", max, {"at_most": 0.3}),
         ):
-            name = f"{figure}: {OURS} / {KAFKA}"
+            name = f"{figure}: {self.judged} / {KAFKA}"
             ratios = [self.figures.samples[SCENARIO, f"{load.title}, {name}"] for load in FLOODS]
             for ratio in worst(ratios, key=statistics.median):
                 self.figures.add(SCENARIO, f"the worst load at full speed, {name}", ratio, **target)

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The published figures of kafka_bench.py, in which Kafka's clients talk to both servers."""
 
-from kafka_bench import DEFAULT_LOADS, FLOODS, KAFKA, PLAIN, SCENARIO, SHAPES, STEADY, Shape
+from kafka_bench import DEFAULT_LOADS, FLOODS, KAFKA, PLAIN, SCENARIO, SHAPES, STEADY, UNCOMPRESSED, Shape
 from peers_loads import OURS
 from report_layout import Table, Text, of, variants
 
@@ -22,7 +22,8 @@ def speeds(title: str, shape: Shape, nodes: int = 3) -> tuple:
 
 def with_defaults(title: str) -> tuple:
     figures = ("records/s", "us of server CPU", "us of client CPU", "cores of the client")
-    return (title, *(Text("{} / {}", *(defaults(f"{title}, {figure}: {one}") for one in BOTH)) for figure in figures))
+    pairs = (Text("{} / {}", *(defaults(f"{title}, {figure}: {one}") for one in BOTH)) for figure in figures)
+    return (title, *pairs, defaults(f"{title}, us of server CPU: {UNCOMPRESSED}"))
 
 
 def tables() -> dict[str, Table]:
@@ -41,7 +42,7 @@ def tables() -> dict[str, Table]:
     heads = ("Millrace / Kafka", "records/s", "server CPU in µs for each", "p99 ms to a consumer")
     return {
         "kafka-defaults": Table(
-            (*heads[:3], "client CPU in µs for each", "cores of the client"),
+            (*heads[:3], "client CPU in µs for each", "cores of the client", "our server CPU without compression"),
             *(with_defaults(load.title) for load in DEFAULT_LOADS),
         ),
         "kafka-rates": Table(
