@@ -80,7 +80,7 @@ Task<Result<wire::Message>> TableCore::send(Call call) {
                 last.reason());
         }
         if (updates_sent > 0 && !call.may_repeat)
-            co_return unknown_outcome(reply.error().detail() + ", and this server cannot recognise a repeated update");
+            co_return unknown_outcome(reply.error().detail() + ", and a second attempt could apply it twice");
         co_await sleep_for(client_.runtime.clock, *pause);
     }
 }
