@@ -5,6 +5,8 @@
 #include <array>
 #include <utility>
 
+#include "client/group/group_history.h"
+#include "client/streams/histories.h"
 #include "client/table/calls.h"
 #include "common/base/binary.h"
 #include "common/runtime/at_once.h"
@@ -76,6 +78,19 @@ table::Batch batch_with(SegmentId partition, wire::TableEntry slot, std::span<co
     return batch;
 }
 
+std::string how_to_compute_again(const GroupName& group, const std::string& table) {
+    return "To compute the states again and repeat their output, run `millrace group reset " + group.to_string() +
+           " --to head` and `millrace table delete " + table + "`. ";
+}
+
+Error restored_apart(const GroupName& group, const std::string& table) {
+    return {ErrorCode::kFailedPrecondition,
+            "after a restore or a recovery, table " + table + ", the outputs and the position of group " +
+                group.to_string() + " may come from different moments. " + how_to_compute_again(group, table) +
+                "To go on although events may count twice or not at all, run `millrace table put " + table + " '" +
+                std::string{kBindingKey} + "' " + std::string{kAcceptedLoss} + "`"};
+}
+
 }  // namespace
 
 Task<Result<std::shared_ptr<StateTable>>> StateTable::open(ClientCore& client, GroupName group, TableName name,
@@ -93,7 +108,25 @@ Task<Result<std::shared_ptr<StateTable>>> StateTable::open(ClientCore& client, G
         MR_CO_TRY_VOID(co_await table::create_table(client.controller, name, {.primary_key_bytes = key_bytes}));
         MR_CO_TRY(layout, co_await table::fetch_layout(client.controller, name));
     }
-    co_return std::make_shared<StateTable>(client, std::move(group), std::move(*layout));
+    auto states = std::make_shared<StateTable>(client, std::move(group), std::move(*layout));
+    MR_CO_TRY_VOID(co_await states->check_not_restored());
+    co_return states;
+}
+
+// If the first worker began during a backup, only its output may show that, and no binding names the old history. So
+// this check asks the group's log, which the refusal leaves as it is for the next worker.
+Task<Result<void>> StateTable::check_not_restored() {
+    // The row comes first, because a worker that replaces an accepted loss has written to the log before.
+    MR_CO_TRY(const table::Batch row, table_.layout().batch(TableKey{std::string{kBindingKey}}));
+    MR_CO_TRY(const std::optional<TableEntry> stored, co_await table_.get(row));
+    if (stored && stored->value == kAcceptedLoss) co_return ok();
+    group::Replica replica{client_, group_};
+    const Result<void> refreshed = co_await replica.refresh();
+    co_await replica.close();
+    MR_CO_TRY_VOID(refreshed);
+    MR_CO_TRY(const bool predates, co_await group::predates_restore(client_, group_, replica.revision()));
+    if (predates) co_return restored_apart(group_, name());
+    co_return ok();
 }
 
 Result<void> StateTable::check_key(const std::string& key) const {
@@ -263,23 +296,33 @@ Task<Result<std::string>> StateTable::read(Slot& slot) {
 
 Task<Result<void>> StateTable::check_binding(const Stays& stays, std::span<Slot> slots) {
     const Membership& state = stays.state;
-    const std::string own =
-        "1 " + group_.to_string() + " " + to_hex(as_bytes(state.group_id)) + " " + std::to_string(state.generation);
-    MR_CO_TRY(table::Batch row, table_.layout().batch({std::string{kBindingKey}}, own, TableVersion::absent()));
+    const StreamName log{group_.scope, std::string{group::kStateStreamPrefix} + group_.group};
+    MR_CO_TRY(const records::Histories histories, co_await fetch_histories(client_.controller, log));
+    const std::string group = "1 " + group_.to_string() + " " + to_hex(as_bytes(state.group_id)) + " ";
+    const std::string own = group + std::to_string(state.generation) + " ";
+    const std::string history = std::to_string(histories.current());
+    MR_CO_TRY(table::Batch row,
+              table_.layout().batch({std::string{kBindingKey}}, own + history, TableVersion::absent()));
     MR_CO_TRY(const std::optional<TableEntry> stored, co_await table_.get(row));
     const std::string table = table_.layout().name.to_string();
     const bool is_bound = stored && stored->value != kAcceptedLoss;
-    if (!is_bound && stays.has_begun) {
+    if (!stored && stays.has_begun) {
         co_return Error{ErrorCode::kFailedPrecondition,
                         "table " + table + " has lost the states that belong to the position of group " +
-                            group_.to_string() + ". Reset the group"};
+                            group_.to_string() + ". " + how_to_compute_again(group_, table) +
+                            "After a reset to a later position, the states would lack all earlier events"};
     }
     if (!is_bound) {
         if (stored) row.entries.front().key.version = stored->version.number;
         if (!stored) MR_CO_TRY_VOID(co_await check_nothing_staged(slots));
         MR_CO_TRY_VOID(co_await table_.put(std::move(row)));
     }
-    if (!is_bound || stored->value == own) co_return ok();
+    if (!is_bound) co_return ok();
+    // Below feature level 6 a controller names the history 0, and a restored cluster is never below it.
+    const bool has_same_history = stored->value.ends_with(" " + history) || histories.current() == 0 ||
+                                  (stored->value.ends_with(" 0") && histories.ended().empty());
+    if (stored->value.starts_with(group) && !has_same_history) co_return restored_apart(group_, table);
+    if (stored->value.starts_with(own)) co_return ok();
     if (!stored->value.starts_with("1 " + group_.to_string() + " ")) {
         co_return Error{ErrorCode::kFailedPrecondition, "table " + table + " holds the states of another group than " +
                                                             group_.to_string() + ". Use another table"};

@@ -23,7 +23,7 @@ struct KeyState {
 
 class StateTable final : public group::CommitPartner {
 public:
-    // Creates the table if it does not exist.
+    // Creates the table if it does not exist. kFailedPrecondition: the group is as a restore has left it.
     static Task<Result<std::shared_ptr<StateTable>>> open(ClientCore& client, GroupName group, TableName name,
                                                           int key_bytes);
     StateTable(ClientCore& client, GroupName group, table::Layout layout)
@@ -62,6 +62,7 @@ private:
     Task<Result<std::vector<Slot>>> list_slots();
     // Returns the slot's value, and notes its version. Both are empty if the row does not exist.
     Task<Result<std::string>> read(Slot& slot);
+    Task<Result<void>> check_not_restored();
     Task<Result<void>> check_binding(const Stays& stays, std::span<Slot> slots);
     Task<Result<void>> check_nothing_staged(std::span<Slot> slots);
     Task<Result<void>> recover_slot(Slot& slot, const Stays& stays);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// state_worker CONTROLLERS MEMORY_BYTES: a worker of cluster/state_test.py. Its state depends on the order of events,
+// state_worker CONTROLLERS MEMORY_BYTES: a worker for the system tests. Its state depends on the order of events,
 // and is sometimes removed. A line "SIGNAL TEXT" on stdin makes it send itself that signal when its client next logs
 // the text, which aims a fault at a step of a commit. It closes at the end of stdin.
 #include <unistd.h>

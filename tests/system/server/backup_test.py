@@ -2,13 +2,16 @@
 """`millrace backup` and `millrace restore` of a standalone server, by the commands of docs/operate/backup.md."""
 
 import os
+import re
+import shlex
 import shutil
 import subprocess
 import threading
 from pathlib import Path
 
 from lib import tiers
-from lib.harness import bytes_below, run, store_plain, wait_for
+from lib.harness import MILLRACE, PATIENCE_S, bytes_below, run, store_plain, wait_for
+from lib.kafka import Program
 from lib.loads import STREAM
 from lib.pages import commands_of, run_commands
 from lib.remedies import RemedyCase
@@ -17,6 +20,7 @@ from lib.storage_servers import BUCKET, KEYS, Proxy, S3Server, isolate_from_aws
 SMALL = ("--containers", "2", "--journal-file-bytes", "4MiB")
 # Small tiering windows make many objects, and many files change during a backup.
 BUSY = ("--tiering-window-bytes", "64KiB", "--tiering-age-max-seconds", "1s")
+WORKER = Path(MILLRACE).absolute().parent.parent / "tests/system/millrace_state_worker"
 
 
 def setUpModule():
@@ -121,6 +125,68 @@ class BackupTest(BackupCase):
         self.assertEqual(self.cli("table", "get", "s/table", "key"), b"value\n")
         self.assertEqual(self.cli("schema", "show", "s/names"), b'"string"\n')
         self.refused(self.attempt("backup", self.backup, *self.source), 1, "before a restore")
+
+
+class StateTest(BackupCase):
+    """The workers are those of ../state_worker.cc. Each event turns the state into 31 times itself plus a number."""
+
+    def setUp(self):
+        super().setUp()
+        self.start()
+        self.cli("stream", "create", "s/events")
+        self.cli("stream", "create", "s/results")
+        self.cli("group", "create", "s/g", "events")
+
+    def work(self, number, state):
+        """Returns a running worker that has handled one more event."""
+        self.cli("write", "s/events", "--key-field", "1", stdin=b"k %d" % number)
+        worker = Program(self.path(f"worker{number}"), [WORKER, self.controller, "65536"])
+        self.addCleanup(worker.close)
+        worker.wait_for(lambda: self.attempt("table", "get", "s/states", "k").out == b"%d\n" % state, "the state")
+        return worker
+
+    def refusal(self, cause="after a restore or a recovery"):
+        """Returns the commands in the error of a new worker."""
+        command = [WORKER, self.controller, "65536"]
+        ended = subprocess.run(command, input="", capture_output=True, text=True, timeout=PATIENCE_S, check=False)
+        self.assertEqual(ended.returncode, 1, "the worker goes on")
+        self.assertIn(cause, ended.stderr)
+        return [shlex.split(words) for words in re.findall("`millrace (.*?)`", ended.stderr.splitlines()[-1])]
+
+    def restore(self):
+        self.cli("restore", self.backup, "--data-dir", self.path("restored"))
+        server = self.server(*SMALL, name="restored")
+        self.controller = server.controller
+        return server
+
+    def test_workers_refuse_restored_states_until_the_user_keeps_them(self):
+        worker = self.work(1, 1)
+        self.back_up()
+        worker.finish()
+        server = self.restore()
+        self.refusal()
+        # This writes to the group's log, so only the table still knows of the earlier history.
+        self.cli("group", "remove-reader", "s/g", str(worker.process.pid))
+        _, _, keep = self.refusal()
+        self.cli(*keep)
+        self.work(3, 34).finish()
+        server.kill()
+        server.start()
+        self.work(5, 1059).finish()
+
+    def test_workers_refuse_a_restored_group_without_states_until_they_begin_at_the_head(self):
+        # A backup in which the first worker has left only its output looks the same.
+        self.back_up()
+        self.restore()
+        self.refusal()
+        reset, delete, _ = self.refusal()
+        self.cli(*reset)
+        self.cli(*delete)
+        self.work(1, 1).finish()
+        self.cli(*delete)
+        for command in self.refusal("has lost the states"):
+            self.cli(*command)
+        self.work(3, 34).finish()
 
 
 @tiers.second
