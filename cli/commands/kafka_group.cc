@@ -65,7 +65,7 @@ std::string queues_as_tables(const records::KafkaGroup& group) {
             if (queue.has_failing_record()) notes += place + failure_as_text(queue);
             if (queue.dropped() > 0)
                 notes += place + counted(static_cast<std::uint64_t>(queue.dropped()), "record") +
-                         " dropped without a verdict";
+                         " dropped without an acknowledgement";
             if (queue.dying() > 0)
                 notes += place + counted(static_cast<std::uint64_t>(queue.dying()), "dead letter") + " not written yet";
             if (!queue.trouble().empty()) notes += place + kafka_text(queue.trouble());
