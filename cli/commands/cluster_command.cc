@@ -199,10 +199,9 @@ void add_placement_commands(CLI::App& commands, CommandLine& line, const SharedA
 void add_maintenance_commands(CLI::App& commands, CommandLine& line, const SharedArguments& arguments) {
     CLI::App& wait = add_cluster_command(
         commands, line, "wait-healthy", "Wait until the cluster can lose any one node",
-        "In a healthy cluster every node serves and reports no trouble, every container is on its node, and every log\n"
-        "has all its copies. A drained node may be gone. The command prints what it waits for to stderr. Run it "
-        "between\n"
-        "two restarts.\n"
+        "In a healthy cluster every node serves and reports no health condition, every container is on its node, and\n"
+        "every log has all its replicas. A drained node may be gone. The command prints what it waits for to stderr.\n"
+        "Run it between two restarts.\n"
         "Examples:\n"
         "  millrace cluster wait-healthy\n"
         "  millrace cluster wait-healthy --timeout-seconds 600 --controller node1:9090,node2:9090,node3:9090",
@@ -233,7 +232,7 @@ void add_maintenance_commands(CLI::App& commands, CommandLine& line, const Share
         commands, line, "trust-disks", "Accept the loss of recent events after disks were lost, copied or restored",
         "Containers stay unavailable if two disks of a ledger are lost, or were copied after a crash. Start, replace "
         "or\n"
-        "remove every node first. This command ends the doubts of all running nodes, and ends each waiting log at the\n"
+        "remove every node first. This command trusts all running nodes' disks, and ends each waiting log at the\n"
         "first entry that no disk has. The events from there on are lost for good. It waits until every container is\n"
         "served, and names those that may have lost events.\n"
         "Examples:\n"
@@ -331,7 +330,7 @@ void add_damage_commands(CLI::App& commands, CommandLine& line) {
     arguments->timeout_seconds = 86'400;
     CLI::App& verify = add_cluster_command(
         commands, line, "verify", "Read all of long-term storage now, and list the lost events",
-        "The servers flush, read every object at full speed, and mend what they can. The command exits with 1 if\n"
+        "The servers flush, read every object at full speed, and repair what they can. The command exits with 1 if\n"
         "damage remains. The servers also do this slowly by themselves, once in scrub-period-seconds.\n"
         "Examples:\n"
         "  millrace storage verify",

@@ -245,7 +245,7 @@ Task<Result<void>> restore_mark_action(Runtime runtime, metadata::MetadataStore*
                                        const Tool& tool) {
     const std::string place = tool.settings.storage_root();
     MR_CO_TRY(const bool is_written, co_await migrate::restore_mark(runtime, place, tool.data_directory));
-    report_done(line, "the mark of '" + place + (is_written ? "' is restored" : "' is intact"));
+    report_done(line, "the storage id of '" + place + (is_written ? "' is restored" : "' is intact"));
     co_return ok();
 }
 

@@ -168,7 +168,7 @@ private:
     Task<Result<void>> finish_at_once() {
         if (arguments_.kafka.registry) {
             MR_CO_TRY_VOID(co_await mirror::finish_registry(*target_.core, patterns_.into()));
-            context().say("the registry of " + patterns_.into() + " is no copy any more");
+            context().say("the registry of " + patterns_.into() + " is not mirrored any more");
         }
         if (arguments_.streams.empty() && arguments_.topics.empty()) co_return ok();
         co_return co_await mirror::finish_without_source(context(), patterns_, arguments_.keep_all);
@@ -200,7 +200,7 @@ private:
             context().say("the metrics are at http://" + metrics_->local().to_string() + "/metrics");
         }
         MR_CO_TRY(auto sources, co_await make_sources(runtime));
-        context().say(arguments_.keep_truncated ? "truncations are not copied, so the copies keep all events"
+        context().say(arguments_.keep_truncated ? "truncations are not copied, so the target keeps all events"
                                                 : "truncations are copied; deletions and tables are not");
         const auto warn = [this](const std::string& sentence) { remark(line_, sentence); };
         loop_.emplace(context(), std::move(sources), warn, std::chrono::seconds{arguments_.status_seconds});
@@ -244,10 +244,10 @@ void add_mirror_command(CLI::App& root, CommandLine& line) {
         ->type_name("PATTERN")
         ->allow_extra_args(false);
     add_kafka_mirror_options(*command, arguments->topics, arguments->kafka);
-    add_text_option(*command, "--into", arguments->into, "Scope of the copies; by default that of each stream")
+    add_text_option(*command, "--into", arguments->into, "Scope on the target; by default that of each stream")
         ->type_name("SCOPE");
     command->add_flag("--finish", arguments->finish,
-                      "Wait until the source is quiet and copied, and make the copies ordinary streams");
+                      "Wait until the source is quiet and copied, and make the mirror streams ordinary ones");
     command->add_flag("--dry-run", arguments->dry_run,
                       "Change nothing, and list what a finish would copy and what it would leave behind");
     command
@@ -260,7 +260,7 @@ void add_mirror_command(CLI::App& root, CommandLine& line) {
                     .description(""))
         ->allow_extra_args(false);
     command->add_flag("--source-lost", arguments->source_lost,
-                      "With --finish: do not wait for the source, and print where each copy ends");
+                      "With --finish: do not wait for the source, and print where each mirror stream or topic ends");
     command->add_flag("--keep-all", arguments->keep_all,
                       "With --source-lost: remove the topics' retention limits first");
     command->add_flag("--keep-truncated", arguments->keep_truncated, "Do not copy the source's truncations");
@@ -271,9 +271,9 @@ void add_mirror_command(CLI::App& root, CommandLine& line) {
         ->capture_default_str();
     add_client_options(*command, line);
     command->footer(
-        "--controller and the login options name the target. A copy keeps its source's positions, policies, reader\n"
-        "groups and bookmarks. It can be read, and refuses other writers until it is finished.\n"
-        "The command keeps no state, so you can stop and start it at any time. It ends when no copy is running.\n"
+        "--controller and the login options name the target. A mirror stream keeps its source's positions, policies,\n"
+        "reader groups and bookmarks. It can be read, and refuses other writers until it is finished.\n"
+        "The command keeps no state, so you can stop and start it at any time. It ends when nothing is mirrored.\n"
         "--finish lists what it has copied. If anything would stay behind, it names that and finishes nothing.\n"
         "Examples:\n"
         "  millrace mirror --from old-site:9090 --streams 'shop/*'\n"

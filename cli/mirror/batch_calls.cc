@@ -14,10 +14,12 @@ constexpr std::chrono::seconds kStoreReplyLimit{60};
 constexpr std::size_t kUnsentBytesMax = 128 * 1024 * 1024;
 
 Error refusal_in(const wire::Message& reply) {
-    if (std::holds_alternative<wire::NoSuchSegment>(reply)) return {ErrorCode::kNotFound, "the copy was deleted"};
-    if (std::holds_alternative<wire::SegmentIsSealed>(reply)) return {ErrorCode::kSealed, "the copy was sealed"};
+    if (std::holds_alternative<wire::NoSuchSegment>(reply))
+        return {ErrorCode::kNotFound, "the mirror topic was deleted"};
+    if (std::holds_alternative<wire::SegmentIsSealed>(reply))
+        return {ErrorCode::kSealed, "the mirror topic was sealed"};
     const auto* const refused = std::get_if<wire::ErrorMessage>(&reply);
-    if (refused == nullptr) return {ErrorCode::kWrongHost, "the copy's partition is moving to another node"};
+    if (refused == nullptr) return {ErrorCode::kWrongHost, "the mirror topic's partition is moving to another node"};
     if (auto limit = client::limit_refusal(refused->message)) return *limit;
     return {refused->error_code == 0 ? ErrorCode::kInvalidArgument : ErrorCode::kUnavailable, refused->message};
 }

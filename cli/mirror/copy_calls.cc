@@ -14,7 +14,8 @@ Task<Result<records::Copy>> call_for_copy(client::ControllerClient& controller, 
     const auto answer = co_await controller.controllers().call(std::string{method}, request.SerializeAsString(),
                                                                controller.for_workflow());
     if (!answer && answer.error().is(ErrorCode::kUnsupported))
-        co_return Error{ErrorCode::kUnsupported, "the target cannot hold copies: it is an older Millrace. Upgrade it"};
+        co_return Error{ErrorCode::kUnsupported,
+                        "the target cannot hold mirror streams or topics: it is an older Millrace. Upgrade it"};
     if (!answer) co_return answer.error();
     records::Copy copy;
     if (copy.ParseFromString(answer->body)) co_return copy;
@@ -102,8 +103,8 @@ std::string describe_skip(const std::string& topic, const records::CopySkip& ski
     const std::string offsets = offsets_title(topic, skip.partition(), skip.begin(), skip.end());
     if (!skip.is_cleaned()) return "the source dropped " + offsets + " before the mirror had read them";
     return "the source may have dropped tombstones or expired records at " + offsets +
-           " before the mirror had read them, so deleted keys may stay in the copy. To be sure, delete the copy, raise "
-           "the source's delete.retention.ms or retention.ms, and mirror again";
+           " before the mirror had read them, so deleted keys may stay in the mirror topic. To be sure, delete it, "
+           "raise the source's delete.retention.ms or retention.ms, and mirror again";
 }
 
 }  // namespace millrace::mirror

@@ -37,14 +37,14 @@ Task<Result<void>> inherit_histories(Sides& sides, StreamName from, StreamName t
         MR_CO_TRY(tail, co_await admin.tail(to));
         tail.history = followed;
     }
-    if (!client::check_history("the copy", *theirs, tail)) {
+    if (!client::check_history("the mirror stream", *theirs, tail)) {
         // Another follower may have passed this check, and added events of the new history since.
         MR_CO_TRY(const records::Histories again, co_await client::fetch_histories(target, to));
         if (followed_history(again) != followed)
-            co_return Error{ErrorCode::kVersionMismatch, "the copy's history has changed"};
-        co_return Error{ErrorCode::kFailedPrecondition,
-                        "the source was made anew, or restored from a backup: it lacks events that the copy has. " +
-                            begin_again(to)};
+            co_return Error{ErrorCode::kVersionMismatch, "the mirror stream's history has changed"};
+        co_return Error{
+            ErrorCode::kFailedPrecondition,
+            "the source was made anew or restored: it lacks events that the mirror stream has. " + begin_again(to)};
     }
     records::CopyRequest request;
     request.set_id(copy.id());

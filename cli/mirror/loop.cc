@@ -34,10 +34,11 @@ struct MirrorGauges {
     void publish() const {
         using telemetry::replace_gauges;
         replace_gauges("millrace_mirror_copy_state", "In a mirror: 0 copying, 1 finished, 2 stopped", state);
-        replace_gauges("millrace_mirror_lag_seconds", "In a mirror: how long the copy has lacked events or contact",
-                       lag);
-        replace_gauges("millrace_mirror_behind_bytes", "In a mirror: bytes that the copy is known to lack", bytes);
-        replace_gauges("millrace_mirror_behind_records", "In a mirror: records that a topic's copy lacks", records);
+        replace_gauges("millrace_mirror_lag_seconds",
+                       "In a mirror: how long a stream or topic has lacked events or contact", lag);
+        replace_gauges("millrace_mirror_behind_bytes", "In a mirror: bytes that a stream or topic is known to lack",
+                       bytes);
+        replace_gauges("millrace_mirror_behind_records", "In a mirror: records that a mirror topic lacks", records);
         replace_gauges("millrace_mirror_skipped_records",
                        "In a mirror: offsets at which a topic's source may have dropped unread records", skipped);
     }
@@ -97,13 +98,13 @@ Task<Result<void>> Loop::work() {
         if (finished || (totals.running == 0 && totals.finished + totals.stopped > 0 && !context_.finishes)) {
             if (totals.stopped == accepted_stops_) co_return ok();
             co_return Error{ErrorCode::kFailedPrecondition,
-                            counted(totals.stopped, "copy has", "copies have") + " stopped, for the causes above"};
+                            "mirroring has stopped for " + counted(totals.stopped, "item") + "; see above"};
         }
         co_await stopping_.wait_until(clock(),
                                       clock().now() + (context_.finishes ? kFinishingRefreshEvery : kRefreshEvery));
     }
     if (!context_.finishes) co_return ok();
-    co_return Error{ErrorCode::kCancelled, "interrupted before all copies were finished. Run the command again"};
+    co_return Error{ErrorCode::kCancelled, "interrupted before the finish was complete. Run the command again"};
 }
 
 Task<Result<void>> Loop::refresh() {
@@ -221,7 +222,7 @@ Loop::Totals Loop::survey() {
 
 std::string Loop::status(const Totals& totals) const {
     const auto tenths = static_cast<std::uint64_t>(totals.lag_seconds * 10);
-    std::string text = counted(totals.running, "copy", "copies") + " running";
+    std::string text = "mirroring " + counted(totals.running, "item");
     if (totals.stopped > 0) text += ", " + std::to_string(totals.stopped) + " stopped";
     text += "; " + with_commas(totals.copied_bytes) + " bytes copied; behind by ";
     text += totals.behind_records > 0 ? with_commas(totals.behind_records) + " records"

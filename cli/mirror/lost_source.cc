@@ -30,7 +30,7 @@ Task<Result<std::int64_t>> skip_lost_offsets(BatchCalls& calls, StreamName strea
     const wire::CopyBatches skip{.expected_end = found.end, .new_end = offset_behind_gap(found.end, now_ms)};
     const Result<wire::BatchesCopied> skipped = co_await calls.call(stream, partition, skip, false);
     if (skipped && !skipped->stored)
-        co_return Error{ErrorCode::kUnavailable, "a mirror still writes this copy. Stop it"};
+        co_return Error{ErrorCode::kUnavailable, "a mirror still writes this topic. Stop it"};
     // A sealed copy gives out no offset. An earlier finish, which has left its gaps first, may have ended this copy.
     if (!skipped && !skipped.error().is(ErrorCode::kSealed) &&
         skipped.error().detail().find(kIsNoCopy) == std::string::npos)
@@ -106,8 +106,8 @@ Task<Result<void>> finish_without_source(Context context, Patterns patterns, boo
         const bool is_topic = !copy->topic().empty();
         const bool matches = is_topic ? patterns.has_topic(copy->topic()) : from && patterns.has_stream(*from);
         if (is_topic && !matches && !copy->finished() && patterns.has_stream(stream)) {
-            context.say(stream.to_string() + " is a topic, and stays a copy. Finish it with --topics " + copy->topic() +
-                        " --into " + stream.scope);
+            context.say(stream.to_string() + " is a mirror topic, and stays one. Finish it with --topics " +
+                        copy->topic() + " --into " + stream.scope);
         }
         if (copy->source().empty() || !matches) co_return ok();
         matched = true;
@@ -129,7 +129,8 @@ Task<Result<void>> finish_without_source(Context context, Patterns patterns, boo
     const Result<void> finished = co_await for_each_at_once(std::move(streams), finish, kFinishesAtOnce);
     co_await calls.close();
     if (matched || !finished) co_return finished;
-    co_return Error{ErrorCode::kNotFound, "the target has no copy that matches. Check the patterns and --into"};
+    co_return Error{ErrorCode::kNotFound,
+                    "the target has no mirror stream or topic that matches. Check the patterns and --into"};
 }
 
 }  // namespace millrace::mirror

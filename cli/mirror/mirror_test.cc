@@ -93,7 +93,7 @@ TEST_F(Mirror, CopyRefusesOtherChangesUntilItIsFinished) {
     for (const std::string& refused :
          {refusal(run(write(user.to, 1, 10))), refusal(run(write(user.to, 1, 9 << 20))), refusal(run(scale(user.to))),
           refusal(run(transactions->begin())), refusal(run(to.update_configuration(kStream, {})))}) {
-        EXPECT_TRUE(says(refused, "the stream is a copy"));
+        EXPECT_TRUE(says(refused, "is a mirror stream or topic"));
     }
     world.run_for(10min);
     EXPECT_EQ(must(to.head(kStream)), head);
@@ -208,7 +208,7 @@ TEST_F(Mirror, StopsIfTheSourceHasDroppedUnreadEventsAndBeginsAgainUnderTheSameN
     copy_a_while();
     must(write(user.from, 1, 10));
     must(from.truncate(kStream, must(from.tail(kStream))));
-    EXPECT_TRUE(says(failure_of(start()), "has dropped events that the copy lacks: bytes 0 to 18"));
+    EXPECT_TRUE(says(failure_of(start()), "has dropped events that the mirror stream lacks: bytes 0 to 18"));
     must(scale(user.from));
     must(from.truncate(kStream, must(from.tail(kStream))));
     EXPECT_TRUE(says(finish(), "before the mirror saw its end"));
@@ -233,9 +233,9 @@ TEST_F(Mirror, StopsAtASourceWithTheSameIdsAndOtherBytes) {
     copy_a_while();
     const WriterId earlier{tagged_attribute(kMirrorTag, 1).bytes};
     append_bytes(user.to, earlier, "of another source");
-    EXPECT_TRUE(says(failure_of(start()), "is shorter than its copy"));
+    EXPECT_TRUE(says(failure_of(start()), "is shorter than in the mirror stream"));
     must(write(user.from, 5, 10));
-    EXPECT_TRUE(says(failure_of(start()), "has other bytes than its copy"));
+    EXPECT_TRUE(says(failure_of(start()), "has other bytes than in the mirror stream"));
     const sim::ScopedMutant mutant{"mirror.trust_equal_ids"};
     EXPECT_EQ(finish(), "");
     EXPECT_NE(difference(true), "");
@@ -269,7 +269,7 @@ TEST_F(Mirror, LeavesAnOrdinaryStreamAloneAndGoesOnWithNewMatches) {
     must(from.create_stream({"s", "u"}, {}));
     Process& process = start();
     world.run_for(5s);
-    EXPECT_TRUE(says(process.output, "s/t has stopped: the target has a stream of this name that is no copy"));
+    EXPECT_TRUE(says(process.output, "s/t has stopped: the target has a stream of this name that does not mirror"));
     const StreamName later{"s", "later"};
     must(from.create_stream(later, {}));
     must(write(user.from, 3, 10, later));

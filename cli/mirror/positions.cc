@@ -208,7 +208,7 @@ Task<Result<void>> Positions::store(Owner owner, Position position, Known& known
     if (!patterns_.into().empty()) {
         for (const auto& [other, its] : known_) {
             if (!its.stored || other == owner || other.name != owner.name || other.is_group != owner.is_group) continue;
-            co_return Error{ErrorCode::kAlreadyExists, "its copy would replace that of " + other.scope + "/" +
+            co_return Error{ErrorCode::kAlreadyExists, "on the target it would replace " + other.scope + "/" +
                                                            other.name + ". Mirror the two scopes into different ones"};
         }
     }
@@ -252,8 +252,8 @@ Task<Result<void>> Positions::store_group(Owner group, groups::State state) {
         const Result<records::Copy> copy = co_await describe_copy(target, stream);
         if (!copy && !copy.error().is(ErrorCode::kNotFound)) co_return copy.error();
         if (copy && copy->finished()) {
-            co_return Error{ErrorCode::kAlreadyExists,
-                            "the target's group of this name reads " + stream.to_string() + ", which is no copy"};
+            co_return Error{ErrorCode::kAlreadyExists, "the target's group of this name reads " + stream.to_string() +
+                                                           ", which is no mirror stream"};
         }
     }
     config.id = found->id;

@@ -89,13 +89,13 @@ Task<void> Sides::close() {
 }
 
 std::string begin_again(const StreamName& copy) {
-    return "To begin again, seal and delete the copy " + copy.to_string() +
+    return "To begin again, seal and delete the mirror stream " + copy.to_string() +
            ", and restart the mirror. To keep it, run the mirror for it with --finish --source-lost";
 }
 
 Task<Result<void>> SegmentCopy::run() {
     Backoff backoff{std::chrono::milliseconds{10}, std::chrono::seconds{1}, 0.5};
-    if (stopped_) co_return Error{ErrorCode::kClosed, "the copy has stopped"};
+    if (stopped_) co_return Error{ErrorCode::kClosed, "the mirror stream has stopped"};
     writer_ = sides_.take_writer();
     Result<void> done = ok();
     for (;;) {
@@ -158,13 +158,13 @@ Task<Result<void>> SegmentCopy::compare(wire::StreamSegmentInfo copy) {
     if (!found || !found->exists || found->is_deleted)
         co_return stop("the source has dropped " + segment + " before the mirror saw its end");
     if (found->start_offset > end) {
-        co_return stop("the source has dropped events that the copy lacks: bytes " + std::to_string(end) + " to " +
-                       std::to_string(found->start_offset) + " of " + segment);
+        co_return stop("the source has dropped events that the mirror stream lacks: bytes " + std::to_string(end) +
+                       " to " + std::to_string(found->start_offset) + " of " + segment);
     }
     const std::string other = "the source was made anew, or restored from a backup: " + segment;
-    if (found->write_offset < end) co_return stop(other + " is shorter than its copy");
+    if (found->write_offset < end) co_return stop(other + " is shorter than in the mirror stream");
     if (copy.is_sealed && (!found->is_sealed || found->write_offset > end))
-        co_return stop("the copy was sealed, but its source goes on");
+        co_return stop("the mirror stream was sealed, but its source goes on");
     known_end_ = found->write_offset;
 
     const std::int64_t begin = std::max({end - kComparedBytes, found->start_offset, copy.start_offset});
@@ -176,7 +176,8 @@ Task<Result<void>> SegmentCopy::compare(wire::StreamSegmentInfo copy) {
         co_return is_gone ? must_compare() : bytes->error();
     }
     if (MR_MUTANT("mirror.trust_equal_ids")) co_return ok();
-    if (!std::ranges::equal(theirs->view(), ours->view())) co_return stop(other + " has other bytes than its copy");
+    if (!std::ranges::equal(theirs->view(), ours->view()))
+        co_return stop(other + " has other bytes than in the mirror stream");
     co_return co_await inherit_histories(sides_, from_, to_);
 }
 
@@ -279,7 +280,7 @@ Task<Result<void>> SegmentCopy::copy_large_event(std::int64_t offset, std::int64
 }
 
 Result<void> SegmentCopy::check_may_append() const {
-    if (stopped_) return Error{ErrorCode::kClosed, "the copy has stopped"};
+    if (stopped_) return Error{ErrorCode::kClosed, "the mirror stream has stopped"};
     // Another server may answer at the source's address now.
     if (sides_.source.pool.broken() != compared_on_) return must_compare();
     return ok();

@@ -22,7 +22,7 @@ inline bool is_final(const Error& error) {
 
 // After a failover, an old mirror meets the stream that the programs use now.
 inline constexpr const char* kTargetMayBeLive =
-    "Programs may be using it, as after a failover; then end this mirror. For a new copy, choose another scope with "
+    "Programs may be using it, as after a failover; then end this mirror. To mirror anew, choose another scope with "
     "--into, or delete it once nobody needs it";
 
 // The state of one copy.

@@ -133,16 +133,16 @@ Task<Result<void>> StreamCopy::open() {
     if (!found) co_return found.error();
     const std::string elsewhere = kTargetMayBeLive;
     if (found->source() != from_.to_string() || !found->topic().empty()) {
-        co_return Error{ErrorCode::kAlreadyExists, "the target has a stream of this name that is no copy of " +
+        co_return Error{ErrorCode::kAlreadyExists, "the target has a stream of this name that does not mirror " +
                                                        from_.to_string() + ". " + elsewhere};
     }
     if (found->finished() && !sides_.context.finishes)
-        co_return Error{ErrorCode::kAlreadyExists, "the copy was finished earlier, so it cannot follow. " + elsewhere};
+        co_return Error{ErrorCode::kAlreadyExists, "it was finished earlier, so it cannot follow. " + elsewhere};
     if (found->finished()) {
         MR_CO_TRY(const bool lacks, co_await lacks_events(sides_, from_, to_, *found));
         if (lacks) {
             co_return Error{ErrorCode::kAlreadyExists,
-                            "the copy was finished earlier, and lacks events that the source has now. " + elsewhere};
+                            "it was finished earlier, and lacks events that the source has now. " + elsewhere};
         }
     } else {
         if (from_ == to_) {
@@ -216,7 +216,7 @@ Task<Result<std::int32_t>> StreamCopy::oldest_kept_epoch(std::int32_t at_most) {
 
 Result<void> StreamCopy::adopt(Result<records::Copy> described) {
     if (described ? copy_ && copy_->id() != described->id() : described.error().is(ErrorCode::kNotFound))
-        return Error{ErrorCode::kNotFound, "the copy was deleted. Start the mirror again to make a new one"};
+        return Error{ErrorCode::kNotFound, "the mirror stream was deleted. Start the mirror again to make a new one"};
     if (!described) return std::move(described).error().while_doing("the target");
     if (described->finished()) end(Progress::State::kFinished, described->sealed() ? kStaysSealed : "");
     // The replies to concurrent calls may arrive in any order.
@@ -304,7 +304,7 @@ Task<Result<void>> StreamCopy::step() {
             MR_CO_TRY_VOID(adopt(co_await describe_copy(sides_.target.controller, to_)));
             if (copy_->epoch() != epoch) co_return ok();
             co_return cannot_go_on("the source has dropped epoch " + std::to_string(epoch + 1) +
-                                   ", which the copy lacks");
+                                   ", which the mirror stream lacks");
         }
         if (copy_->epoch() == epoch) next_ = std::move(*next);
     } else if (is_sealed) {
@@ -401,10 +401,11 @@ Task<Result<void>> StreamCopy::look() {
     const records::Copy copy = *copy_;
     MR_CO_TRY(const Segments current, co_await source.current_segments(from_, source.normally()));
     if (current.empty()) co_return ok();
-    if (copy.sealed()) co_return cannot_go_on("the copy was sealed, but its source goes on");
+    if (copy.sealed()) co_return cannot_go_on("the mirror stream was sealed, but its source goes on");
     const std::int32_t newest = newest_epoch_in(current);
     if (newest < copy.epoch() || (newest == copy.epoch() && !same_segments(current, copy.segments())))
-        co_return cannot_go_on("the source was made anew, or restored from a backup: it lacks the copy's segments");
+        co_return cannot_go_on(
+            "the source was made anew, or restored from a backup: it lacks the mirror stream's segments");
     source_epoch_ = std::max(source_epoch_, newest);
     std::vector<SegmentId> later;
     for (const client::SegmentRange& one : current) {
@@ -427,7 +428,7 @@ Task<Result<void>> StreamCopy::check_origin() {
     if (!origin.error().is(ErrorCode::kNotFound)) co_return Error{origin.error()}.while_doing("the source");
     if (!copy_->sealed()) co_return cannot_go_on("the source has deleted the stream");
     if (!std::exchange(source_gone_, true))
-        sides_.context.say("the source has deleted " + from_.to_string() + "; its sealed copy stays");
+        sides_.context.say("the source has deleted " + from_.to_string() + "; its sealed mirror stream stays");
     complete_ = true;
     co_return ok();
 }
@@ -440,7 +441,7 @@ Task<Result<std::string>> StreamCopy::source_config() {
     if (const std::string topic = proto::topic_name(config); !topic.empty()) {
         co_return Error{ErrorCode::kUnsupported,
                         std::string{kSourceIsTopic} +
-                            ", and a copy of its events would lose their keys and offsets. Copy it "
+                            ", and its mirrored events would lose their keys and offsets. Copy it "
                             "from the source's Kafka port with --topics " +
                             topic};
     }

@@ -85,7 +85,7 @@ std::string lines_about_exceptions(const cluster::Status& status) {
     }
     for (const StatusNode& node : status.nodes) {
         if (node.wrong_evictions > 0) {
-            text += "\nnode " + std::to_string(node.id) + " is on probation after " +
+            text += "\nnode " + std::to_string(node.id) + " is in back-off after " +
                     counted(node.wrong_evictions, "eviction") +
                     ": it waits longer for containers. Check its machine and its network";
         }

@@ -53,7 +53,7 @@ std::string top_bytes(double bytes, const TopFrame& frame) {
 
 TopSection node_section(const TopView& view) {
     if (!view.status) return {{}, "nodes: " + view.status.error().detail()};
-    TopSection section{{{"NODE", "STATE", "CONTAINERS", "ADDRESS", "TROUBLE"}}, {}};
+    TopSection section{{{"NODE", "STATE", "CONTAINERS", "ADDRESS", "CONDITION"}}, {}};
     // If the terminal is too small for all nodes, those that need attention must stay.
     std::vector<cluster::Status::Node> nodes = view.status->nodes;
     std::ranges::sort(nodes, {}, [](const cluster::Status::Node& node) {

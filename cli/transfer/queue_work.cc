@@ -100,7 +100,7 @@ public:
         if (!options_.until_idle || watch_.dropped() == 0) return ok();
         return Error{ErrorCode::kFailedPrecondition,
                      "the group has dropped " + counted(static_cast<std::uint64_t>(watch_.dropped()), "record") +
-                         " without a verdict or a dead letter; see " + describe_command()};
+                         " without an acknowledgement or a dead letter; see " + describe_command()};
     }
 
 private:

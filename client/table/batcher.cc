@@ -116,8 +116,8 @@ Task<Result<void>> Batcher::update(Queue& queue, Calls& calls) {
             answer(queue.kind, calls, *reply);
             co_return ok();
         }
-        MR_CO_TRY(const auto pause,
-                  retry.failed({ErrorCode::kUnavailable, "the store refuses its own tickets"}, core_->subject()));
+        MR_CO_TRY(const auto pause, retry.failed({ErrorCode::kUnavailable, "the store refuses its own fencing tokens"},
+                                                 core_->subject()));
         co_await sleep_for(core_->client().runtime.clock, pause);
     }
 }

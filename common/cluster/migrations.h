@@ -24,7 +24,7 @@ inline constexpr std::array kMigrations{
     // See controller::workflow::Tidying and Compactor::measure().
     Migration{"0.4", 3, "the leader drops the metadata of old epochs, and compaction measures the stored objects"},
     // See Compactor::shelve() and DigestLoader::recall_marks().
-    Migration{"0.5", 4, "old sealed segments move to shelves, and snapshots begin to summarise old time marks"},
+    Migration{"0.5", 4, "old sealed segments leave memory, and snapshots begin to summarise old time marks"},
     // See FrontPositions::make_up_positions().
     Migration{"0.6", 5, "the cleaned records of compacted topics get new positions"},
 };

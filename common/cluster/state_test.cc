@@ -77,7 +77,7 @@ TEST(ClusterStateTest, TheStatusExplainsWhyAZoneCouldBeMissed) {
     ClusterState state = cluster_in_zones();
     EXPECT_EQ(zones_of(status_of(state)), (std::vector<Zone>{{"a", 1, 1}, {"b", 1, 1}, {"c", 0, 0}}));
     EXPECT_EQ(zone_warnings(status_of(state)),
-              (Lines{"each event has 3 copies, but writable bookies run in 2 zones",
+              (Lines{"each event has 3 replicas, but writable bookies run in 2 zones",
                      "the loss of one zone could lose the newest events of 3 containers"}));
     state.members[1].report.unspread = state.members[2].report.unspread = 0;
     state.settings.copies = 2;

@@ -44,13 +44,13 @@ std::vector<std::string> zone_warnings(const Status& status) {
     }
     std::vector<std::string> warnings;
     if (status.log != LogKind::kBuiltIn) {
-        warnings.emplace_back("Apache's bookies have no zones, so all copies of an event may lie in one zone");
+        warnings.emplace_back("Apache's bookies have no zones, so all replicas of an event may lie in one zone");
     } else if (!without_zone.empty()) {
         warnings.push_back("--zone is missing on " + plural(without_zone.size(), "node") + " " +
-                           join(without_zone, ", ") + ", so copies may share a zone unnoticed");
+                           join(without_zone, ", ") + ", so replicas may share a zone unnoticed");
     } else if (writable.size() < status.copies) {
-        warnings.push_back("each event has " + std::to_string(status.copies) + " copies, but writable bookies run in " +
-                           counted(writable.size(), "zone"));
+        warnings.push_back("each event has " + std::to_string(status.copies) +
+                           " replicas, but writable bookies run in " + counted(writable.size(), "zone"));
     }
     if (status.unspread() > 0) {
         warnings.push_back("the loss of one zone could lose the newest events of " +

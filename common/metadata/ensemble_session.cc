@@ -127,11 +127,11 @@ Task<Result<void>> EnsembleSession::write_and_forget(std::vector<Operation> oper
 
 Task<Result<std::optional<ChangeId>>> EnsembleSession::fate_of(Nonce nonce) {
     if (state_ == SessionState::kExpired) co_return over();
-    if (!slots_->where(nonce)) co_return Error{ErrorCode::kNotFound, "no write of unknown fate has this nonce"};
+    if (!slots_->where(nonce)) co_return Error{ErrorCode::kNotFound, "no write of unknown outcome has this nonce"};
     MR_CO_TRY_VOID(co_await catch_up());
     // Look up the slot again, because another write may have taken it meanwhile.
     const std::optional<std::string> where = slots_->where(nonce);
-    if (!where) co_return Error{ErrorCode::kNotFound, "no write of unknown fate has this nonce any more"};
+    if (!where) co_return Error{ErrorCode::kNotFound, "no write of unknown outcome has this nonce any more"};
     SessionRequest request;
     request.kind = Kind::kGet;
     request.path = *where;
@@ -143,8 +143,9 @@ Task<Result<std::optional<ChangeId>>> EnsembleSession::fate_of(Nonce nonce) {
         co_return *reply.error;
     }
     if (!WriteSlots::is_legal(reply.node->value)) {
-        co_return Error{ErrorCode::kCorrupt, *where + " has " + std::to_string(reply.node->value.size()) +
-                                                 " bytes that are not a nonce, so the fate of a write cannot be known"};
+        co_return Error{ErrorCode::kCorrupt,
+                        *where + " has " + std::to_string(reply.node->value.size()) +
+                            " bytes that are not a nonce, so the outcome of a write cannot be known"};
     }
     slots_->settled(nonce);
     if (!WriteSlots::holds_nonce(reply.node->value, nonce)) co_return std::optional<ChangeId>{};

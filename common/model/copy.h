@@ -32,8 +32,8 @@ inline AttributeId copy_end_attribute() { return tagged_attribute(kMirrorTag, -1
 inline constexpr std::int64_t kCopyStartMax = std::int64_t{1} << 62;
 
 inline constexpr const char* kIsACopy =
-    "the stream is a copy that 'millrace mirror' writes, so it refuses other changes. Use its source, or make it an "
-    "ordinary stream with 'millrace mirror --finish'";
+    "this is a mirror stream or topic, so it refuses other changes. Use its source, or make it an ordinary one with "
+    "'millrace mirror --finish'";
 inline constexpr const char* kIsNoCopy = "the stream is no copy any more, so it refuses the mirror";
 
 }  // namespace millrace

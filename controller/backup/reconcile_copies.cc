@@ -94,7 +94,7 @@ void Reconciler::note_unfinished(const StreamName& name, const std::set<SegmentI
     };
     if (std::ranges::none_of(ids, is_unfinished)) return;
     note("stream", name,
-         "it was a mirror's copy, and now takes writers. Unless the mirror had finished, delete it, and mirror it "
+         "it was a mirror stream, and now takes writers. Unless the mirror had finished, delete it, and mirror it "
          "again");
 }
 
@@ -123,8 +123,8 @@ void Reconciler::follow_finish(const StreamName& name, records::StreamRecord& re
         note("stream", name, "its mirror was finished after the copy of the metadata, so it takes writers");
     } else if (!is_whole()) {
         note("stream", name,
-             "it is a mirror's copy, and may have gaps. If it was finished, finish it again with 'millrace mirror "
-             "--finish --source-lost'. Otherwise delete it, and mirror it again");
+             "it is a mirror stream or topic, and may have gaps. If it was finished, finish it again with "
+             "'millrace mirror --finish --source-lost'. Otherwise delete it, and mirror it again");
     }
 }
 

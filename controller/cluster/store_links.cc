@@ -90,7 +90,7 @@ Task<Result<segments::Tickets>> StoreLinks::tickets(std::vector<std::string> nam
                   co_await route<wire::Message>(request.segment, deadline, call, Attempts::kOne));
         const auto* const ticket = std::get_if<wire::SegmentAttribute>(&reply);
         if (ticket == nullptr)
-            co_return segments::refusal("asking for the ticket of segment " + request.segment, reply);
+            co_return segments::refusal("asking for the fencing token of segment " + request.segment, reply);
         for (std::string& name : together) all.emplace(std::move(name), ticket->value);
         co_return ok();
     };

@@ -68,7 +68,7 @@ Result<stream::Epoch> given_epoch(const StreamName& name, std::int32_t number, c
 Result<records::ConfigRecord> given_config(const CopyRequest& request) {
     pb::StreamConfig config;
     if (config.ParseFromString(request.config())) return to_config(config);
-    return Error{ErrorCode::kInvalidArgument, "the copy's configuration is not a StreamConfig"};
+    return Error{ErrorCode::kInvalidArgument, "the mirror stream's configuration is not a StreamConfig"};
 }
 
 records::StreamCutRecord cut_record(const stream::Cut& cut) {
@@ -109,9 +109,9 @@ Result<bool> begin_given_scale(const StreamName& name, const store::StoredStream
                                std::int64_t now_ms, StreamRecord& now) {
     if (request.epoch() <= was.current_epoch()) return false;
     if (now.state() == StreamRecord::SEALED)
-        return Error{ErrorCode::kFailedPrecondition, "the copy '" + name.to_string() + "' is sealed"};
+        return Error{ErrorCode::kFailedPrecondition, "the mirror stream '" + name.to_string() + "' is sealed"};
     if (request.epoch() != was.current_epoch() + 1 || request.epoch() > was.last_epoch)
-        return misfit_copy("the copy cannot go on with epoch " + std::to_string(request.epoch()));
+        return misfit_copy("the mirror stream cannot go on with epoch " + std::to_string(request.epoch()));
     const stream::Epoch current = store::to_epoch(now.current());
     stream::ScalePlan plan;
     MR_TRY(plan.next, given_epoch(name, request.epoch(), request.segments(), std::max(now_ms, current.created_ms + 1)));
@@ -120,7 +120,7 @@ Result<bool> begin_given_scale(const StreamName& name, const store::StoredStream
         if (segment.id.epoch() == plan.next.epoch) {
             plan.created.push_back(segment);
         } else if (leaving.erase(segment) == 0) {
-            return misfit_copy("the copy's current epoch lacks segment " + std::to_string(segment.id.value));
+            return misfit_copy("the mirror stream's current epoch lacks segment " + std::to_string(segment.id.value));
         }
     }
     for (const stream::Segment& segment : leaving) plan.sealed.push_back(segment.id);
@@ -218,7 +218,8 @@ Task<Result<records::Copy>> Service::create_copy(CopyRequest request) {
     std::optional<Error> last;
     for (int attempt = 0; attempt < kStreamAttempts; ++attempt) {
         const Result<void> created = co_await store_.create_copy(name, record, origin);
-        if (created) MR_LOG_INFO("copy is being created", {"stream", name.to_string()}, {"source", request.source()});
+        if (created)
+            MR_LOG_INFO("mirror stream is being created", {"stream", name.to_string()}, {"source", request.source()});
         if (created || created.error().is(ErrorCode::kAlreadyExists)) {
             Result<records::Copy> found = co_await describe_copy(request);
             if (found || !found.error().is(ErrorCode::kNotFound)) co_return found;
@@ -258,7 +259,7 @@ Task<Result<records::Copy>> Service::change_copy(CopyRequest request) {
         // A mirror names a topic by its id, which equals the nonce only until a recovery.
         const bool is_same_topic = stream->record.has_topic() && stream->record.topic().id() == request.id();
         if (stream->record.nonce() != request.id() && !is_same_topic)
-            co_return Error{ErrorCode::kNotFound, "the copy '" + name.to_string() + "' was deleted"};
+            co_return Error{ErrorCode::kNotFound, "the mirror stream '" + name.to_string() + "' was deleted"};
         if (busy(stream->record)) co_return Decision::wait();
         StreamRecord now = stream->record;
         const bool reaches_head = has_reached_source_head(now);

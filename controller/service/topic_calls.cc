@@ -383,10 +383,10 @@ Task<Result<records::Topic>> Service::change_topic(TopicRequest request) {
         MR_CO_TRY_VOID(apply_changes(now, request));
         if (now.has_copy() && !now.copy().finishing() && !is_from_mirror(now, request) &&
             limits_in(store::present_settings(now)) != limits_in(store::present_settings(stream->record))) {
-            co_return Error{ErrorCode::kFailedPrecondition,
-                            "topic '" + request.topic() +
-                                "' is a mirror's copy, and has the limits of its source. Change them there, or finish "
-                                "the copy first"};
+            co_return Error{
+                ErrorCode::kFailedPrecondition,
+                "topic '" + request.topic() +
+                    "' is a mirror topic, and has the limits of its source. Change them there, or finish it"};
         }
         MR_CO_TRY_VOID(store::finish_limits(now, may_convert_limits(stream->record)));
         reply = to_topic(now);

@@ -209,8 +209,8 @@ TEST_F(Limits, OfACopyAreThoseOfItsSource) {
     mirrored.set_size_rule(records::SIZE_OF_TOPIC);
     cluster_.ask(&service::Service::create_topic, mirrored);
     EXPECT_EQ(settings(), (TopicSettings{{kWholeSizeSetting, "200"}}));
-    EXPECT_THAT(change({{kPartitionSizeSetting, "-1"}}).error().detail(), testing::HasSubstr("mirror's copy"));
-    EXPECT_THAT(change({{kAgeSetting, "5"}}, true).error().detail(), testing::HasSubstr("mirror's copy"));
+    EXPECT_THAT(change({{kPartitionSizeSetting, "-1"}}).error().detail(), testing::HasSubstr("is a mirror topic"));
+    EXPECT_THAT(change({{kAgeSetting, "5"}}, true).error().detail(), testing::HasSubstr("is a mirror topic"));
     mirrored.set_size_rule(records::SIZE_OF_PARTITION);
     mirrored.set_replace_settings(true);
     cluster_.ask(&service::Service::change_topic, mirrored);

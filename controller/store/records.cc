@@ -168,7 +168,7 @@ Result<stream::Epoch> follow(const stream::Epoch& before, const records::EpochRe
 
 Result<void> mark_as_copy(records::StreamRecord& record, const std::string& source) {
     if (source.empty() || source.size() > kMaxSegmentNameBytes)
-        return Error{ErrorCode::kInvalidArgument, "the name of a copy's source is empty or too long"};
+        return Error{ErrorCode::kInvalidArgument, "the name of a mirror stream's source is empty or too long"};
     record.mutable_copy();
     record.set_copied_from(source);
     return ok();

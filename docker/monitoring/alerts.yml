@@ -272,7 +272,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "The newest events of {{ $value }} containers of {{ $labels.job }} have too few copies."
+          summary: "The newest events of {{ $value }} containers of {{ $labels.job }} have too few replicas."
           runbook: docs/troubleshooting.md#millraceunderreplicated
 
       - alert: MillraceMetadataCopyOld

@@ -650,7 +650,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: millrace}
             exp_annotations:
-              summary: The newest events of 16 containers of millrace have too few copies.
+              summary: The newest events of 16 containers of millrace have too few replicas.
               runbook: docs/troubleshooting.md#millraceunderreplicated
       - {eval_time: 12m, alertname: MillraceUnderReplicated, exp_alerts: []}
 

@@ -154,7 +154,7 @@ bool Handler::refuse_outdated(const Asked& asked, wire::CreationTicket ticket, b
         if (creates) shared_.deleted->add_creation(asked.segment);
         return false;
     }
-    replies_.send(wrong_host(asked, "the segment may have been deleted or replaced since the request got its ticket"));
+    replies_.send(wrong_host(asked, "the segment may have been deleted or replaced since the request's fencing token"));
     return true;
 }
 

@@ -77,7 +77,7 @@ Result<ShelfDirectory> ShelfDirectory::decode(const Bytes& bytes) {
     LittleEndianReader in{bytes.view()};
     const std::uint32_t version = in.u32();
     if (!in.failed() && version > kShelfVersion)
-        return Error{ErrorCode::kUnsupported, std::string{kNewerVersionWrote} + "a shelf"};
+        return Error{ErrorCode::kUnsupported, std::string{kNewerVersionWrote} + "paged-out segment metadata"};
     ShelfDirectory directory;
     for (std::uint32_t left = in.u32(); left > 0 && !in.failed(); --left)
         directory.objects_.push_back(read_object_id(in));
@@ -91,7 +91,7 @@ Result<ShelfDirectory> ShelfDirectory::decode(const Bytes& bytes) {
     if (in.failed() || version == 0 || rows * kShelfEntryBytes > in.remaining() ||
         (in.remaining() - rows * kShelfEntryBytes) % kShelfOffsetsBytes != 0 ||
         !std::ranges::is_sorted(directory.objects_)) {
-        return Error{ErrorCode::kCorrupt, "the directory of a shelf contradicts itself"};
+        return Error{ErrorCode::kCorrupt, "the directory of paged-out segment metadata contradicts itself"};
     }
     directory.entries_ = bytes.slice(bytes.size() - in.remaining(), rows * kShelfEntryBytes);
     directory.offsets_ = bytes.slice(bytes.size() - in.remaining() + directory.entries_.size());
@@ -134,10 +134,10 @@ Result<std::vector<ShelvedRow>> decode_shelf_page(ByteView page) {
     std::vector<ShelvedRow> rows;
     for (LittleEndianReader in{page}; in.remaining() > 0;) {
         const ByteView bytes = in.bytes(in.u32());
-        if (in.failed()) return Error{ErrorCode::kCorrupt, "a page of a shelf ends inside a row"};
+        if (in.failed()) return Error{ErrorCode::kCorrupt, "a page of paged-out segment metadata ends inside a row"};
         MR_TRY(SnapshotSegment row, decode_snapshot_segment(bytes, kPartedSnapshotVersion));
         if (!row.sealed || row.merged || !has_shelvable_name(row.name))
-            return Error{ErrorCode::kCorrupt, "a shelf has a segment that cannot be shelved"};
+            return Error{ErrorCode::kCorrupt, "paged-out segment metadata has a segment that must stay in memory"};
         rows.push_back({std::move(row), static_cast<std::uint32_t>(bytes.size() + 4)});
     }
     return rows;

@@ -211,7 +211,7 @@ Result<Shelves> Shelves::decode(ByteView bytes) {
     }
     if (has_partitions && all.partitions_.empty()) in.fail();
     if (in.failed() || in.remaining() > 0 || live_rows != all.segments_)
-        return Error{ErrorCode::kCorrupt, "the snapshot's list of shelves contradicts itself"};
+        return Error{ErrorCode::kCorrupt, "the snapshot's list of paged-out segment metadata contradicts itself"};
     return all;
 }
 

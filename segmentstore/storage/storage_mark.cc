@@ -34,7 +34,7 @@ Result<StorageId> decode_storage_mark(ByteView bytes) {
     const ByteView id_bytes = in.bytes(StorageId{}.size());
     const std::size_t checked = bytes.size() - in.remaining();
     const std::uint32_t crc = in.u32();
-    if (in.failed() || as_text(text) != kMarkText) return Error{ErrorCode::kCorrupt, "it is not a storage mark"};
+    if (in.failed() || as_text(text) != kMarkText) return Error{ErrorCode::kCorrupt, "it holds no storage id"};
     StorageId id;
     std::memcpy(id.data(), id_bytes.data(), id.size());
     // The checksum of our own version shows that damage has hit the version's field.

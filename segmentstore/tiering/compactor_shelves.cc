@@ -71,7 +71,7 @@ Task<Result<bool>> Compactor::take_back_users(const CompactionJob& job) {
     MR_CO_TRY_VOID(check_running());
     if (std::ranges::none_of(job.objects, is_shelved))
         co_return std::ranges::all_of(job.objects, [this](ObjectId id) { return is_in_use(id); });
-    const Error error = taken ? Error{ErrorCode::kCorrupt, "no shelf has the segments that use it"} : taken.error();
+    const Error error = taken ? Error{ErrorCode::kCorrupt, "no paged-out segment uses it"} : taken.error();
     for (const ObjectId id : job.objects) {
         if (is_shelved(id)) MR_CO_TRY_VOID(co_await skip_unreadable(id, error));
     }

@@ -46,7 +46,7 @@ ShelfLoader::Found ShelfLoader::lend_row(ObjectId shelf, ShelvedRow& row) {
     std::shared_ptr<Segment> segment = segment_of(parts_.table, row.row);
     if (frames) segment->topic = std::make_shared<container::TopicSegment>(container::TopicSegment{*frames, *frames});
     std::shared_ptr<Segment> lent = parts_.table.lend(std::move(segment), shelf, row.bytes);
-    if (!lent) return Error{ErrorCode::kCorrupt, "segment '" + row.row.name + "' is both on a shelf and in memory"};
+    if (!lent) return Error{ErrorCode::kCorrupt, "segment '" + row.row.name + "' is both paged out and in memory"};
     return lent;
 }
 

@@ -251,7 +251,7 @@ Task<Result<void>> Cleaner::take_back_shelved(std::string partition, Urgency urg
             const container::Outcome taken =
                 container_.topics().switch_front(*segment, nullptr, frames.start, frames.start, times);
             if (taken.status != container::Status::kOk || !co_await container_.wait_settled(taken.depends_on))
-                co_return Error{ErrorCode::kNotFound, "an old segment cannot leave its shelf now"};
+                co_return Error{ErrorCode::kNotFound, "a paged-out segment cannot be loaded now"};
             notes_[segment->key].urgency = urgency;
             has_work_ = true;
         }

@@ -82,7 +82,7 @@ Failure explain_for_id(Exchange& exchange, const std::string& id, Code code) {
             return with(Code::kCoordinatorNotAvailable,
                         "its transaction, its scope or its node has no memory left; raise kafka-memory-bytes");
         case Code::kPolicyViolation:
-            return with(code, "a topic is sealed or a mirror's copy, and takes no transaction");
+            return with(code, "a sealed topic or a mirror topic takes no transaction");
         default:
             return {code};
     }

@@ -288,7 +288,7 @@ std::vector<cluster::Trouble> ClusterNode::store_troubles() const {
                      {"bookie", bookie_->trouble()},
                      {"long-term storage", storage},
                      {"unreadable objects", store_->store().refusals()},
-                     {"copies", cannot_heal ? "missing copies return only when long-term storage works again" : ""}});
+                     {"copies", cannot_heal ? "missing replicas return only when long-term storage works again" : ""}});
     return troubles;
 }
 

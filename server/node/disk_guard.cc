@@ -314,7 +314,7 @@ std::vector<cluster::Trouble> DiskGuard::troubles() const {
     const bookie::BookieStatus status = bookie_->status();
     std::string space, disk;
     if (status.full) {
-        space = "the disk is full, so this node stores no new copies. Free space in '" + options_.directory + "'";
+        space = "the disk is full, so this node stores no new replicas. Free space in '" + options_.directory + "'";
     } else if (status.nearly_full) {
         space = "the disk is nearly full, so events move to long-term storage early. Free space in '" +
                 options_.directory + "'";

@@ -16,10 +16,10 @@ struct NodeMetrics {
     telemetry::Gauge& unserved =
         telemetry::gauge("millrace_cluster_unserved_containers_count", "Containers that no node serves");
     telemetry::Gauge& under_replicated = telemetry::gauge("millrace_cluster_under_replicated_containers_count",
-                                                          "Containers of this node whose logs have too few copies");
+                                                          "Containers of this node whose logs have too few replicas");
     telemetry::Gauge& unspread =
         telemetry::gauge("millrace_cluster_unspread_containers_count",
-                         "Containers of this node whose logs have too many copies in one zone");
+                         "Containers of this node whose logs have too many replicas in one zone");
     telemetry::Gauge& logs_on_built_in =
         telemetry::gauge("millrace_cluster_logs_on_built_in_count",
                          "Containers of this node whose logs have ledgers on built-in bookies");

@@ -80,10 +80,9 @@ Result<void> claim_storage(const std::string& storage, const std::string& data_d
     // own data directory a second path.
     if (!last.storage.empty() && is_same_file(last.storage + mark, here + mark) &&
         !is_same_file(last.data_directory + "/LOCK", data_directory + "/LOCK") && is_served(last.data_directory)) {
-        return Error{
-            ErrorCode::kInUse,
-            "the server on '" + last.data_directory + "' uses the long-term storage '" + storage +
-                "'. A copy of a data directory needs a copy of its long-term storage: name it with --storage-dir"};
+        return Error{ErrorCode::kInUse,
+                     "the server on '" + last.data_directory + "' uses the long-term storage '" + storage +
+                         "'. A clone needs its own copy of the long-term storage: name it with --storage-dir"};
     }
     // A crash may leave half of the file. Its checksum is wrong then, and the next start ignores it.
     std::ofstream{path, std::ios::binary | std::ios::trunc} << text_of(mine);

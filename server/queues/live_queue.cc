@@ -225,7 +225,8 @@ Failure LiveQueue::failure() const {
     if (coordinator_->is_log_full())
         return {Code::kKafkaStorageError, "the log of the queues is full until long-term storage has taken it"};
     if (may_miss_truncation())
-        return {Code::kKafkaStorageError, "the metadata store does not answer, so the topic's prelude must wait"};
+        return {Code::kKafkaStorageError,
+                "the metadata store does not answer, so the events from before the conversion must wait"};
     return window_->ready() == 0 ? read_failure_ : Failure{};
 }
 

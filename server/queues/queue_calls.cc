@@ -49,7 +49,7 @@ Result<std::vector<Receipt>> check_queue_request(const records::QueueRequest& re
         const std::optional<Receipt> receipt = Receipt::parse(item.receipt());
         if (!receipt) return refuse(" is not one that a take has returned");
         if (request.action() != Request::REST && (item.verdict() < 1 || item.verdict() > 4))
-            return refuse(" has an unknown verdict");
+            return refuse(" has an unknown kind of acknowledgement");
         count += std::size_t{item.following()} + 1;
         if (count > kRecordsInRunsMax) return bad("one call settles at most 2,000 receipts");
         const auto first = static_cast<std::uint64_t>(receipt->offset);

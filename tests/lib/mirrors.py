@@ -109,7 +109,7 @@ class MirrorCase(SystemTest):
         before = self.cli(source, "read", ORDERS, "--count", "7000", "--save-position", position)
         of_group = self.cli(source, "read", ORDERS, "--group", "billing", "--count", "11000")
         self.wait_for_copy(target)
-        self.refused(run("write", ORDERS, controller=target, stdin=b"x\n"), 1, "the stream is a copy")
+        self.refused(run("write", ORDERS, controller=target, stdin=b"x\n"), 1, "is a mirror stream or topic")
 
         self.cli(target, *finish)
         self.assertEqual(mirror.wait(PATIENCE_S), 0, self.mirror_log())

@@ -53,14 +53,14 @@ std::string partition_title(const PartitionCopy& partition) {
 }
 
 Error another_mirror() {
-    return {ErrorCode::kVersionMismatch, "another mirror writes this copy too. Stop one of them"};
+    return {ErrorCode::kVersionMismatch, "another mirror writes this mirror topic too. Stop one of them"};
 }
 
 // Explains why the reader could not go on at `position`.
 Error judge_outside(PartitionCopy& partition, std::int64_t position, Bounds bounds) {
     if (bounds.end < position) {
         return made_anew("its " + partition_title(partition) + " ends at offset " + std::to_string(bounds.end) +
-                         ", and the copy's at " + std::to_string(position));
+                         ", and the mirror topic's at " + std::to_string(position));
     }
     if (bounds.start <= position) return {ErrorCode::kUnavailable, "the source's partition is changing its leader"};
     // Only the target knows whether this is a loss: another mirror may have copied the records, or the copy is new.
@@ -94,7 +94,7 @@ void TopicCopy::adopt(const records::Copy& copy) {
 Error made_anew(const std::string& evidence) {
     return {ErrorCode::kInvalidArgument,
             "the source's topic was made anew, or has lost records: " + evidence +
-                ". Mirror into another scope, or delete the copy. '--finish --source-lost' keeps the copy as it is"};
+                ". Mirror into another scope, or delete the mirror topic. '--finish --source-lost' keeps it as it is"};
 }
 
 PartitionCopies::PartitionCopies(Context context, std::unique_ptr<SourceReader> reader,
@@ -197,8 +197,9 @@ Task<std::map<const TopicCopy*, Error>> PartitionCopies::ask_witness(std::vector
     for (std::size_t i = 0; i < partitions.size(); ++i) {
         if (!verdicts[i]) failures.emplace(&partitions[i]->topic, verdicts[i].error());
         if (!verdicts[i] || *verdicts[i]) continue;
-        const Error cause = made_anew("its " + partition_title(*partitions[i]) + " differs from the copy's at offset " +
-                                      std::to_string(claims[i].last.offset));
+        const Error cause =
+            made_anew("its " + partition_title(*partitions[i]) + " differs from the mirror topic's at offset " +
+                      std::to_string(claims[i].last.offset));
         stop(partitions[i]->topic, Progress::State::kStopped, cause.detail());
     }
     co_return failures;

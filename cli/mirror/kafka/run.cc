@@ -57,13 +57,13 @@ Result<Note> Note::decode(std::string_view bytes) {
     BigEndianReader in{as_bytes(bytes)};
     const std::uint8_t version = in.u8();
     if (version > kNoteVersion)
-        return Error{ErrorCode::kUnsupported, "a newer Millrace has written the copy. Use that one for the mirror"};
+        return Error{ErrorCode::kUnsupported, "a newer Millrace has written the mirror topic. Use that version"};
     const Anchor last{in.i64(), in.u32()};
     const std::int64_t complete_ms = in.i64();
     const std::int64_t life_ms = version >= 2 ? in.i64() : kForever;
     if (in.failed() || in.remaining() > 0 || version == 0 || complete_ms < 0 || life_ms < 0)
         return Error{ErrorCode::kCorrupt,
-                     "the mirror's note in the copy is malformed. Delete the copy, and mirror again"};
+                     "the mirror's note in the mirror topic is malformed. Delete that topic, and mirror again"};
     return Note{last.offset >= 0 ? std::optional{last} : std::nullopt, complete_ms, life_ms};
 }
 

@@ -193,7 +193,7 @@ Result<std::unique_ptr<SourceWitness>> SourceWitness::open(const Librdkafka& lib
 
 Result<bool> SourceWitness::judge(const Claim& claim, int patience_ms) {
     const Librdkafka& rd = client_->rd;
-    const std::string doing = "compare the source with the copy";
+    const std::string doing = "compare the source with the mirror topic";
     RdOwned<rd_kafka_message_t> message{nullptr, rd.message_destroy};
     // The library starts a partition on another thread, so a single wake-up could come too early.
     for (int waited_ms = 0, step_ms = 2; !message && waited_ms < patience_ms; waited_ms += step_ms) {

@@ -72,8 +72,9 @@ Task<Result<void>> TargetTopics::create(records::TopicRequest request) {
         MR_CO_TRY_VOID(co_await target_.controller.create_scope(scope_));
         created = co_await call(proto::kCreateTopicMethod, request);
     }
-    co_return created || created.error().is(ErrorCode::kAlreadyExists) ? ok()
-                                                                       : as_cause(created.error(), "create the copy");
+    co_return created || created.error().is(ErrorCode::kAlreadyExists)
+        ? ok()
+        : as_cause(created.error(), "create the mirror topic");
 }
 
 Task<Result<TargetTopics::Shape>> TargetTopics::adjust(const TopicCopy& topic, SourceTopic source,
@@ -101,7 +102,7 @@ Task<Result<TargetTopics::Shape>> TargetTopics::adjust(const TopicCopy& topic, S
     MR_CO_TRY_VOID(copy);
     if (copy->topic() != topic.name || copy->source() != topic.name) {
         co_return Error{ErrorCode::kAlreadyExists, "the stream " + topic.stream.to_string() +
-                                                       " exists, and is no copy of this topic. " + kTargetMayBeLive};
+                                                       " exists, and does not mirror this topic. " + kTargetMayBeLive};
     }
     if (copy->finished()) {
         Shape shape{.is_finished = true};
@@ -115,8 +116,8 @@ Task<Result<TargetTopics::Shape>> TargetTopics::adjust(const TopicCopy& topic, S
     question.set_with_offsets(is_dry_run_);
     MR_CO_TRY(records::Topic found, co_await call(proto::kDescribeTopicMethod, std::move(question)));
     if (found.partitions_size() > partitions) {
-        co_return made_anew("it has " + counted(static_cast<std::size_t>(partitions), "partition") + ", and the copy " +
-                            std::to_string(found.partitions_size()));
+        co_return made_anew("it has " + counted(static_cast<std::size_t>(partitions), "partition") +
+                            ", and the mirror topic has " + std::to_string(found.partitions_size()));
     }
     wanted.set_id(found.id());
     // A copy that was created below feature level 5 has no replicas. It keeps its rules until a setting changes.
@@ -136,14 +137,14 @@ Task<Result<TargetTopics::Shape>> TargetTopics::adjust(const TopicCopy& topic, S
     if (found.partitions_size() < partitions && !is_dry_run_) {
         wanted.clear_settings();
         Result<records::Topic> grown = co_await call(proto::kPartitionTopicMethod, wanted);
-        if (!grown) co_return as_cause(grown.error(), "follow the source's new partitions without a new copy");
+        if (!grown) co_return as_cause(grown.error(), "follow the source's new partitions without a new mirror topic");
         found = std::move(*grown);
     }
     Shape shape{
         .id = found.id(), .copy = std::move(*copy), .has_other_hash = found.kafka_hash() != wanted.kafka_hash()};
     for (const auto& partition : found.partitions()) {
         if (is_dry_run_ && partition.end_offset() < 0)
-            co_return Error{ErrorCode::kUnavailable, "a partition of the copy does not answer"};
+            co_return Error{ErrorCode::kUnavailable, "a partition of the mirror topic does not answer"};
         shape.partitions.emplace_back(partition.first_segment());
         shape.ends.push_back(partition.end_offset());
     }

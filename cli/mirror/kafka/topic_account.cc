@@ -67,7 +67,7 @@ Task<Result<void>> account_for_topic(const Context& context, const TopicCopy& to
         const Bounds held = partition.newest->bounds;
         offsets += static_cast<std::uint64_t>(std::max<std::int64_t>(held.end - held.start, 0));
         if (has_size && partition.end < held.end)
-            account.remarks.insert("only a complete copy shows what the retention.bytes of " + topic.name +
+            account.remarks.insert("only a complete mirror topic shows what the retention.bytes of " + topic.name +
                                    " would delete");
         const std::int64_t reach = std::min(copy.reaches(partition.name.index), held.end);
         if (reach <= held.start) continue;
@@ -84,7 +84,7 @@ Task<Result<void>> account_for_topic(const Context& context, const TopicCopy& to
     for (const std::string& setting : topic.left_out)
         account.lacking.emplace(Lack::kSettings, "Millrace does not take the setting " + setting + " of " + topic.name);
     if (topic.has_other_hash) {
-        account.remarks.insert("the copy of " + topic.name +
+        account.remarks.insert("the mirror topic " + topic.name +
                                " was begun by an older version or feature level, so "
                                "Millrace's own writers may choose other partitions for its keys than the source had");
     }

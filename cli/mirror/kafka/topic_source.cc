@@ -255,7 +255,7 @@ private:
         copies_.stop(topic, Progress::State::kStopped,
                      partitions > 0 ? made_anew("it has only " + counted(partitions, "partition")).detail()
                                     : "the source has no such topic any more, or hides it from the mirror's user. The "
-                                      "copy stays; '--finish --source-lost' makes it an ordinary topic");
+                                      "mirror topic stays; '--finish --source-lost' makes it an ordinary topic");
     }
 
     Task<Result<void>> adjust(std::vector<std::string> names, const SourceTopics& found) {
@@ -302,7 +302,7 @@ private:
                 copies_.stop(topic, Progress::State::kStopped, lacks.error().detail());
             } else if (*lacks) {
                 copies_.stop(topic, Progress::State::kStopped,
-                             std::string{"the copy was finished earlier, and lacks records that the source has now. "} +
+                             std::string{"it was finished earlier, and lacks records that the source has now. "} +
                                  kTargetMayBeLive);
             } else {
                 copies_.stop(topic, Progress::State::kFinished, "");
@@ -379,7 +379,7 @@ private:
     // The positions of stream clients count bytes in the source's segments, and a topic's copy has other segments.
     Task<Result<void>> account_for_readers(Account& account) {
         if (std::ranges::all_of(running(), &TopicCopy::is_from_kafka)) co_return ok();
-        account.remarks.insert("a topic's copy gets no scaling policy, tags, seal or --keep-at-most");
+        account.remarks.insert("a mirror topic gets no scaling policy, tags, seal or --keep-at-most");
         MR_CO_TRY(const auto readers, co_await ask([](SourceCluster& cluster) { return cluster.readers(); }));
         if (!readers) {
             account.remarks.insert("the source does not list its reader groups and bookmarks, which are not copied");
@@ -389,7 +389,7 @@ private:
             for (auto [one, end] = readers->equal_range(topic->stream.stream); one != end; ++one) {
                 account.lacking.emplace(Lack::kGroups, "the " + one->second + " reads " + topic->name +
                                                            ", and only Kafka's groups follow a topic. Let it read to "
-                                                           "the end, and start it at the copy's tail");
+                                                           "the end, and start it at the mirror topic's tail");
             }
         }
         co_return ok();

@@ -293,7 +293,7 @@ Task<Result<bool>> RegistrySource::is_caught_up() {
     MR_CO_TRY_VOID(co_await sweep());
     if (failures_.empty()) co_return true;
     co_return schema::invalid(
-        "the copy of the registry lacks " + counted(failures_.size(), "version") +
+        "the target's registry lacks " + counted(failures_.size(), "version") +
         ", so nothing was finished. Mend that, or leave the subjects out with --subjects. The first: " +
         failures_.begin()->second);
 }

@@ -149,7 +149,7 @@ public:
     // No write is ever unsettled here, because a write of unknown fate ends the session.
     Task<Result<std::optional<ChangeId>>> fate_of(Nonce) override {
         MR_CO_TRY(const Gate::Pass pass, enter());
-        co_return Error{ErrorCode::kNotFound, "no write of unknown fate has this nonce"};
+        co_return Error{ErrorCode::kNotFound, "no write of unknown outcome has this nonce"};
     }
     SessionId session() const override { return session_; }
     SessionState state() const override { return state_; }

@@ -118,7 +118,7 @@ Task<Result<std::optional<ChangeId>>> MemoryMetadataStore::fate_of(Nonce nonce) 
     co_await yield();
     MR_CO_TRY_VOID(check_connected(Fate::kNotApplied));
     const auto found = unsettled_.find(nonce);
-    if (found == unsettled_.end()) co_return Error{ErrorCode::kNotFound, "no write of unknown fate has this nonce"};
+    if (found == unsettled_.end()) co_return Error{ErrorCode::kNotFound, "no write of unknown outcome has this nonce"};
     const std::optional<ChangeId> fate = found->second;
     unsettled_.erase(found);
     co_return fate;

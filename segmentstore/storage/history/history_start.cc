@@ -101,8 +101,7 @@ Task<Result<void>> StorageHistory::await_answer(std::uint64_t question, bool is_
         is_older = record().newest.number != 0 && !listing.links.contains(record().newest);
         if (!answers.empty() && !keeper_->is_shared()) {
             co_return lose(co_await folder_.writers(answers) + " runs on the long-term storage '" + storage_->place() +
-                           "'. A copy of a data directory needs its own copy of the storage. See " +
-                           "docs/operate/copies.md");
+                           "'. A clone of a server needs its own copy of the storage. See docs/operate/copies.md");
         }
         if (wanted != 0 && record().newest.number >= wanted) {
             is_unheard = std::ranges::count(record().heard, question) == 0 && !MR_MUTANT("history.one_way_proof");

@@ -118,9 +118,9 @@ Task<Result<HistoryListing>> StorageHistory::look(bool answers) {
                 "the long-term storage '" + storage_->place() + "' has moved on without this " +
                 (keeper_->is_shared()
                      ? "cluster: " + writer + " has changed it, and ZooKeeper has no record of that. So this cluster " +
-                           "is a copy of another, or was rolled back. Give a copy its own copy of the storage; after " +
+                           "is a clone, or was rolled back. Give a clone its own copy of the storage; after " +
                            "a rollback, put the newest disks back or run 'millrace admin recover'"
-                     : "data directory: " + writer + " has changed it. So the directory is a copy of another, or " +
+                     : "data directory: " + writer + " has changed it. So this server is a clone, or " +
                            "was rolled back. Use the newest directory, or a copy of the storage from the same moment") +
                 ". See docs/operate/copies.md");
         }

@@ -72,7 +72,7 @@ Error ServerClaim::in_use(const ServerRecord& other) const {
     return {ErrorCode::kFailedPrecondition,
             "the server with " + web::quotable(other.description) + " uses the long-term storage '" +
                 bucket_.client().place().to_string() +
-                "'. Give each server a prefix of its own; a copy of a data directory needs a copy of the storage"};
+                "'. Give each server a prefix of its own; a clone of a server needs a copy of the storage"};
 }
 
 Result<void> ServerClaim::take(bool is_new) {

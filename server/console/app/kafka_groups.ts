@@ -29,7 +29,7 @@ const age = (queue?: Queue) => (queue?.oldest_age_ms ? duration(queue.oldest_age
 /** Workers over HTTP are no members, so Kafka's state says little about a queue. */
 const queueState = ({ queue }: KafkaGroup) => [
   badge("queue"),
-  !!queue?.trouble && badge("trouble", "bad"),
+  !!queue?.trouble && badge("problem", "bad"),
   queue && ` ${count(queue.locked_records)} locked, ${count(queue.dead_records)} dead`,
 ];
 

@@ -65,7 +65,7 @@ function clusterTiles(cluster: Cluster, disks: Disk[], isTroubled: boolean): Chi
     : badge("healthy", "good");
   const spread =
     unspread > 0
-      ? badge("copies are not spread", "warn")
+      ? badge("replicas are not spread", "warn")
       : zones
           .map((zone) => `${zone.name}: ${counted(zone.nodes, "node")}`)
           .slice(0, 5)

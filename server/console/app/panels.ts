@@ -94,7 +94,7 @@ export function latencyCard(signal: AbortSignal): HTMLElement {
 
 export const stateBadge = (state: string, copyOf?: string) =>
   copyOf
-    ? badge(state === "sealed" ? "sealed copy" : "copy", "warn")
+    ? badge(state === "sealed" ? "sealed mirror" : "mirror", "warn")
     : badge(state, state === "active" ? "good" : "plain");
 
 /** The sizes and tags of streams, by their names. */

@@ -321,7 +321,7 @@ export function streamPage(signal: AbortSignal, name: StreamName): Page {
       body.hidden = false;
       const isActive = reply.state === "active";
       write.hidden = !isActive || !!reply.copy_of || !reply.may.append;
-      const copy = ["A mirror's copy of ", h("bdi", {}, reply.copy_of), ". It refuses writers until "];
+      const copy = ["It mirrors ", h("bdi", {}, reply.copy_of), ", and refuses writers until "];
       render(
         trouble,
         reply.copy_of && h("p", { class: "problem mild" }, copy, h("code", {}, "millrace mirror --finish"), "."),

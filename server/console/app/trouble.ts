@@ -37,9 +37,9 @@ function summary(cluster: Cluster): Trouble | undefined {
     bookies.length > 0 ? bookies.filter((one) => ["writable", "retiring"].includes(one.state)).length : Infinity;
   const lacksCopies = writable < copies && (sentences.length > 0 || cluster.under_replicated > 0);
   const isBlocked = writable < acks;
-  if (lacksCopies && !isBlocked) sentences.push(`Events have ${inWords(writable)} of ${inWords(copies)} copies.`);
+  if (lacksCopies && !isBlocked) sentences.push(`Events have ${inWords(writable)} of ${inWords(copies)} replicas.`);
   else if (cluster.under_replicated > 0 && !isBlocked) {
-    sentences.push(`Some events have ${copies ? `fewer than ${inWords(copies)}` : "too few"} copies.`);
+    sentences.push(`Some events have ${copies ? `fewer than ${inWords(copies)}` : "too few"} replicas.`);
   }
   const waiting = unserved(cluster);
   if (isBlocked) sentences.push(`Writes wait until ${inWords(acks)} ${acks > 1 ? "nodes" : "node"} can store them.`);

@@ -19,7 +19,7 @@ DiskGuardOptions disk_options(const NodeSettings& settings) {
 
 Error damaged_journal(const Error& error, std::uint32_t node) {
     return {error.code(), error.detail() + ". Move the journal aside and add --replace-node " + std::to_string(node) +
-                              "; the other nodes have copies of its events"};
+                              "; the other nodes have replicas of its events"};
 }
 
 }  // namespace millrace::server

@@ -55,7 +55,7 @@ struct NodeSettings : ServerSettings {
     Text zone{*this,
               "zone",
               "",
-              "The zone or rack of this node; the cluster keeps the copies of an event in different zones",
+              "The zone or rack of this node; the cluster keeps the replicas of an event in different zones",
               {.placeholder = "NAME"}};
     config::Setting<config::Choice> log_compression{
         *this,

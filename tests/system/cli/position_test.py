@@ -193,7 +193,7 @@ class HistoryTest(PositionCase):
         self.restore()
         for line in ("new1", same, "more"):
             self.write(line)
-        self.refused(run(*mirror, "--finish", controller=second), 1, "it lacks events that the copy has")
+        self.refused(run(*mirror, "--finish", controller=second), 1, "it lacks events that the mirror stream has")
 
 
 if __name__ == "__main__":

@@ -55,7 +55,9 @@ class CopiedSizesTest(RetentionCase):
         self.assertRegex(refusal.err, r"would delete the offsets 0 to \d+ of partition 1 of over")
         self.assertNotIn("of uneven", refusal.err)
         source.kill()
-        self.refused(run("stream", "update", "shop/kept", "--retention", "none", controller=target), 1, "mirror's copy")
+        self.refused(
+            run("stream", "update", "shop/kept", "--retention", "none", controller=target), 1, "is a mirror topic"
+        )
         send_settings_back(self.side, "uneven")
         self.done(self.run_mirror("--finish", "--source-lost", "--keep-all", topics="kept"))
         self.done(self.run_mirror("--finish", "--source-lost", topics="over|uneven"))

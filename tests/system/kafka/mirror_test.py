@@ -174,7 +174,7 @@ class StopTest(TwoSides):
         self.source.write("orders", numbered(range(30)))
         mirror.process.send_signal(signal.SIGCONT)
         self.assert_copy_stops(mirror, "made anew")
-        self.assert_copy_stops(self.mirror("--finish"), "made anew", "differs from the copy's at offset 9")
+        self.assert_copy_stops(self.mirror("--finish"), "made anew", "differs from the mirror topic's at offset 9")
 
     def test_a_shorter_topic_and_a_missing_one(self):
         self.copy_orders().close()
@@ -212,7 +212,9 @@ class StopTest(TwoSides):
         itself = ("mirror", "--from", self.target.brokers, "--topics", "orders", "--finish", "--into")
         own_id = self.kafka_config({"client.id": "move"})
         self.refused(run(*itself, "shop", *own_id, controller=self.controller), 1, "names the target itself")
-        self.assertIn("the stream is a copy", run("write", "shop/orders", controller=self.controller, stdin=b"x\n").err)
+        self.assertIn(
+            "is a mirror stream or topic", run("write", "shop/orders", controller=self.controller, stdin=b"x\n").err
+        )
         self.cli(*itself, "other")
         self.assertEqual(len(self.cli("read", "other/orders").splitlines()), 10)
 
@@ -299,7 +301,7 @@ class StopTest(TwoSides):
     def test_wrong_input_is_explained(self):
         self.source.create("orders", 1)
         self.create_topic("orders", 1, scope="shop")
-        self.assert_stops(self.mirror(), "is no copy of this topic")
+        self.assert_stops(self.mirror(), "does not mirror this topic")
         self.refused(self.run_mirror("--finish", topics="order"), 1, "no topic of the source matches")
         java = self.properties("java.properties", {"sasl.jaas.config": "hunter2"})
         os.chmod(java, 0o600)

@@ -187,7 +187,7 @@ class LossesTest(QueueCase):
             # The first request may use up its time while it looks for the topic.
             reply = self.rest.ask("takeRecords", scope="kafka", id="g")
             self.assertFalse(reply.body.get("records"))
-            return reply.status == 503 and "prelude must wait" in reply.body["message"]
+            return reply.status == 503 and "conversion must wait" in reply.body["message"]
 
         wait_for(is_refused, "the refusal")
         self.assertTrue(self.rest("settleRecords", {"accept": [record["receipt"]]}, scope="kafka", id="g")["done"])

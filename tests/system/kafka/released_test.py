@@ -64,7 +64,7 @@ class ReleasedTest(KafkaCase):
             target, ours = self.serve(archive), Side(self.brokers)
             for stream in ("shop/events", "kafka/orders"):
                 self.assertEqual(len(self.cli("read", stream).splitlines()), 100)
-                self.refused(run("write", stream, controller=self.controller, stdin=b"x"), 1, "is a copy")
+                self.refused(run("write", stream, controller=self.controller, stdin=b"x"), 1, "is a mirror")
             self.assertEqual(ours.committed("billing", "orders"), [(10, "at 10"), (20, "at 20")])
             register = ("schema", "register", "kafka/orders", "-")
             self.refused(run(*register, controller=self.controller, stdin=b'"double"'), 1, "IMPORT")

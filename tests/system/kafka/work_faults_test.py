@@ -112,7 +112,9 @@ class WorkTest(FaultsCase):
         self.cli("write", "kafka/jobs", "--framing", "json", stdin=json.dumps(line).encode())
         self.done(self.drain("true"))
         failed = self.drain(f'echo "$RECORD_FIELDS" > {self.path("first")}; grep -q good', group="bare")
-        self.refused(failed, 1, "its last delivery, so the record is dead", "dropped 1 record without a verdict")
+        self.refused(
+            failed, 1, "its last delivery, so the record is dead", "dropped 1 record without an acknowledgement"
+        )
         self.done(self.drain("false", group="bare"))
         for count in (1, 0):
             self.assertEqual(

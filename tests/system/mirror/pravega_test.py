@@ -58,7 +58,7 @@ class PravegaTest(MirrorCase):
         follow = ("mirror", "--from", source, "--streams", "java/*")
         self.start_mirror(target, follow)
         wait_for(lambda: run("read", "java/t", controller=target).out, "the copy", pause_s=0.2)
-        self.assertIn("the stream is a copy", user(target, "write"))
+        self.assertIn("is a mirror stream or topic", user(target, "write"))
         self.cli(target, *follow, "--finish")
         self.assertEqual(re.findall(r"(?m)^event (.)", user(target, "1")), ["c"])
 

@@ -57,7 +57,7 @@ class MirrorTest(TwoSites):
         path = "/api/v1/streams/shop/orders/events"
         for query in ("", "?atomic=true"):
             reply = Rest(self.servers[1].http).send("POST", path + query, b"x", {"Content-Type": "text/plain"})
-            self.assertTrue(reply.status < 500 and b"the stream is a copy" in reply.body, reply)
+            self.assertTrue(reply.status < 500 and b"is a mirror stream or topic" in reply.body, reply)
         self.servers[0].kill()
         wait_for(lambda: metric("lag_seconds") > 1, "the lag", pause_s=0.2)
         self.assertRegex(self.cli(None, *self.type("Fail over")[0]).decode(), r"it ends at shop/orders:0\.0@\d+,")
@@ -68,7 +68,7 @@ class MirrorTest(TwoSites):
         self.servers[0].start()
         self.cli(self.first, "write", ORDERS, stdin=b"the second site never got this\n")
         delete, back = self.type("Go back")
-        self.refused(run(*back), 1, "is no copy of shop/orders")
+        self.refused(run(*back), 1, "does not mirror shop/orders")
         self.cli(None, *delete)
         self.cli(None, *back)
         self.write(self.first, 100)
@@ -97,11 +97,11 @@ class MirrorTest(TwoSites):
             (2, "give --from", "--streams", "shop/*"),
             (2, "no pattern of streams", "--from", self.first, "--streams", "shop"),
             (2, "needs --finish", "--streams", "shop/*", "--source-lost"),
-            (1, "no copy that matches", "--streams", "shop/*", "--finish", "--source-lost"),
+            (1, "no mirror stream or topic that matches", "--streams", "shop/*", "--finish", "--source-lost"),
             (1, "would lose their keys", "--from", self.first, "--streams", "shop/keyed"),
         ):
             self.refused(run("mirror", *arguments, controller=self.second), code, words)
-        self.refused(run(*self.mirror[:-1], ORDERS, controller=self.first), 1, "is no copy")
+        self.refused(run(*self.mirror[:-1], ORDERS, controller=self.first), 1, "does not mirror")
 
     @tiers.night
     def test_a_thousand_streams_and_more_segments_than_a_connection_has_writers(self):
@@ -133,7 +133,7 @@ class BadDayTest(TwoSites):
         self.wait_for_copy(self.second)
         mirror.kill()
         self.assertEqual(self.json(self.second, "stream", "describe", ORDERS).get("copy_of"), ORDERS)
-        self.assertIn(b"a copy of shop/orders", self.cli(self.second, "stream", "describe", ORDERS))
+        self.assertIn(b"mirrors shop/orders", self.cli(self.second, "stream", "describe", ORDERS))
         itself = run("mirror", "--from", self.second, "--streams", ORDERS, "--finish", controller=self.second)
         self.refused(itself, 1, "names the target itself")
         self.assertIn(b"shop/old is finished, but it is sealed", self.cli(self.second, *self.mirror, "--finish"))
@@ -246,7 +246,7 @@ class RecoveryTest(MirrorCase):
         nodes, report = self.recover(nodes, "third", *disks)
         with self.subTest("the metadata is older than the second copy"):
             self.assertEqual(self.cli(nodes.controllers, "read", again), b"new\n")
-        self.assertEqual(report.count("it was a mirror's copy"), 1, report)
+        self.assertEqual(report.count("it was a mirror stream"), 1, report)
 
     def test_a_second_copy_of_a_name_and_a_scaled_copy_hide_no_loss(self):
         first, second = (self.server("--containers", "2", name=name).controller for name in ("one", "other"))

@@ -670,10 +670,10 @@ class TopicsTest(InBrowser, KafkaCase):
         request = field(1, "kafka") + field(2, "from_afar") + field(6, 1) + field(40, "far_away")
         self.assertEqual(calls.call("/millrace.Cluster/createTopic", request).status, OK)
         browser.driver.refresh()
-        browser.see("kafka/from_afar topic\tcopy")
+        browser.see("kafka/from_afar topic\tmirror")
         self.look("topic-list")
         browser.click("kafka/from_afar")
-        browser.see("A mirror's copy of far_away.")
+        browser.see("It mirrors far_away,")
         self.look("topic-copy")
 
     @tiers.second
@@ -737,8 +737,8 @@ class ClusterTest(InBrowser, ClusterCase):
         self.assertRegex(browser.text("[aria-label=Nodes]"), r"\tc\t.*\t[\d.]+ [KMGT]iB\t")
         browser.screenshot("cluster")
         nodes.kill(3)
-        browser.see("Node 3 is down. Zone c has no running node. Events have two of three copies. Writes continue.")
-        self.assertNotIn("has 3 copies", browser.text())
+        browser.see("Node 3 is down. Zone c has no running node. Events have two of three replicas. Writes continue.")
+        self.assertNotIn("has 3 replicas", browser.text())
         self.check_accessibility()
         browser.screenshot("cluster-node-down")
         nodes.kill(2)

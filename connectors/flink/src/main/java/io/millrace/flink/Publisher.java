@@ -146,7 +146,7 @@ final class Publisher {
                     name,
                     bookmark.isOpen()
                             ? "The next checkpoint tries again"
-                            : "It was unmarked, deleted, or opened by a copy of this job, so this job goes on without"
+                            : "It was unmarked, deleted, or opened by a clone of this job, so this job goes on without"
                                     + " it",
                     failure);
         } catch (InterruptedException closed) {
