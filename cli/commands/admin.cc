@@ -16,6 +16,7 @@
 #include "cli/commands/migrate_commands.h"
 #include "cli/commands/reader_lock.h"
 #include "cli/render/admin_table.h"
+#include "cli/render/text_table.h"
 #include "cli/settings_options.h"
 #include "common/base/text.h"
 #include "common/base/transient.h"
@@ -299,10 +300,11 @@ Task<int> verify(Runtime runtime, const CommandLine& line, const AdminArguments&
         report.remarks.push_back("the directory could not be locked against a starting server: " +
                                  exclusion->trouble());
     }
-    const std::string sum = with_commas(report.containers) + " containers, " + with_commas(report.segments) +
-                            " segments, " + with_commas(report.log_entries) + " log entries, " +
-                            with_commas(report.objects) + " objects of " + with_commas(report.object_bytes) +
-                            " bytes: ";
+    const std::string sum = counted(report.containers, "container") + ", " +
+                            counted_with_commas(report.segments, "segment") + ", " +
+                            counted(report.log_entries, "log entry", "log entries") + ", " +
+                            counted_with_commas(report.objects, "intact object") + " (" +
+                            with_commas(report.object_bytes) + " bytes); result: ";
     bool printed = true;
     if (line.json()) {
         const nlohmann::ordered_json json{{"containers", report.containers},     {"segments", report.segments},

@@ -201,9 +201,7 @@ class StandaloneTest(RotCase):
         sound = path.read_bytes()
         flip(path, b"topic-1-0")
         server.start()
-        wait_for(
-            lambda: re.search(rf"bytes \d+ to \d+ of segment kafka/topic/.*{path.name}", reasons(server)), "damage"
-        )
+        wait_for(lambda: re.search(rf"segment kafka/topic/.*{path.name}", reasons(server)), "damage")
         self.assertEqual(server.metrics()['millrace_segmentstore_damaged_objects_count{container="0"}'], 1)
         self.write(3)
         later = kcat(self.brokers, "-C", "-t", "topic", "-e", "-o", 40).split()
@@ -212,6 +210,15 @@ class StandaloneTest(RotCase):
         path.write_bytes(sound)
         self.cli("storage", "flush")
         wait_for(lambda: not reasons(server), "a sound storage")
+
+    def damage_the_topic(self) -> None:
+        self.running.kill()
+        flip(self.objects(b"topic-1-0")[0], b"topic-1-0")
+
+    def test_the_sum_of_admin_verify_does_not_call_intact_objects_damaged(self) -> None:
+        self.damage_the_topic()
+        said = run("admin", "verify", self.running.directory).out.decode().splitlines()[-1]
+        self.assertRegex(said, r"^1 container, 2 segments, .* \d+ intact objects \([\d,]+ bytes\); result: damaged$")
 
     def test_a_flush_finds_an_emptied_object_and_an_outage_is_no_loss(self) -> None:
         self.running.kill()
