@@ -387,7 +387,7 @@ TEST_F(CompactionTest, ALostObjectIsNamedAndStopsNothingElse) {
     const ReadOutcome lost = read(0, 100, "kept");
     ASSERT_EQ(lost.status, ReadStatus::kFailed);
     EXPECT_EQ(lost.error->code(), ErrorCode::kCorrupt);
-    EXPECT_NE(lost.error->detail().find("data is lost: offsets 0 to 32: object " + name.to_string()), std::string::npos)
+    EXPECT_NE(lost.error->detail().find("data is lost: object " + name.to_string()), std::string::npos)
         << lost.error->detail();
 
     const Ticket ticket = container->erase_now();

@@ -321,8 +321,7 @@ Task<Result<Bytes>> Reader::load_tiered(const Segment& holder, std::int64_t offs
     sources_.table.damage().suspect(extent.object);
     const storage::ObjectName name{container_, extent.object.epoch, extent.object.sequence};
     const std::string missing = is_missing ? "object " + name.to_string() + " is missing from long-term storage: " : "";
-    co_return Error{ErrorCode::kCorrupt, "data is lost: offsets " + std::to_string(extent.offset) + " to " +
-                                             std::to_string(extent.end()) + ": " + missing + body.error().detail()};
+    co_return Error{ErrorCode::kCorrupt, "data is lost: " + missing + body.error().detail()};
 }
 
 Task<Result<void>> Reader::load_next(const Segment& segment, Reply& reply, bool& log_unavailable) {

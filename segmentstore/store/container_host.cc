@@ -220,7 +220,8 @@ std::string ContainerHost::halted() const {
             std::erase(found, "");
             if (!found.empty())
                 all.push_back(join(found, "; ") +
-                              ". Restore the objects from a backup, or run 'millrace storage accept-loss'");
+                              ". Restore the objects from a backup, or run "
+                              "'millrace storage accept-loss', which lists the lost events");
         }
         const bool does_not_open = place.failing && place.wanted && place.error && !storage::is_refusal(*place.error);
         if (!place.halted && !does_not_open) continue;

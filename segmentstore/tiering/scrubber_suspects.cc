@@ -8,7 +8,6 @@
 #include "common/telemetry/log.h"
 #include "segmentstore/state/entry.h"
 #include "segmentstore/state/index_page.h"
-#include "segmentstore/state/segment_frames.h"
 #include "segmentstore/storage/refusal.h"
 #include "segmentstore/tiering/index_rebuilder.h"
 #include "segmentstore/tiering/object_writer.h"
@@ -27,17 +26,6 @@ constexpr int kPausePerExamination = 20;
 constexpr std::size_t kDamageNamedMax = 3;
 // The cache keeps no more than this for reads.
 constexpr std::size_t kFetchedFromLogMax = 32 * 1024 * 1024;
-
-// The marks in memory give a range that may be much wider than the extent.
-std::string offsets_around(const container::SegmentFrames& frames, const TieredExtent& extent) {
-    container::RecordOffset from = frames.start.frame.offset;
-    container::RecordOffset to = frames.end.offset;
-    for (const container::IndexMark& mark : frames.marks) {
-        if (mark.begin.stored.number() <= extent.offset) from = std::max(from, mark.begin.offset);
-        if (mark.begin.stored.number() >= extent.end()) to = std::min(to, mark.begin.offset);
-    }
-    return ", between the offsets " + to_string(from) + " and " + to_string(to);
-}
 
 // Whether the object may be the member of an index that is unreadable for now. Members are older than their index.
 bool is_hidden(const StorageCheck::UsedObjects& objects, container::ObjectId id) {
@@ -334,19 +322,16 @@ std::string Scrubber::refusals() const {
            ", which is no damage, so delete nothing: " + refused.begin()->second;
 }
 
+// Gives no range, because readers lose whole events and batches, whose positions only a LossPlan has.
 std::string Scrubber::report() const {
     std::vector<std::string> named;
-    for (const DamagedExtent& one : std::span{extents_}.first(std::min(extents_.size(), kDamageNamedMax))) {
-        const std::shared_ptr<container::Segment> segment = parts_.table.find(one.key);
-        named.push_back("bytes " + std::to_string(one.extent.offset) + " to " + std::to_string(one.extent.end()) +
-                        " of " + title_of(one.segment) + " (object " +
-                        parts_.steps.name_of(one.extent.object).to_string() +
-                        (segment && segment->topic ? offsets_around(segment->topic->committed, one.extent) : "") + ")");
-    }
+    for (const DamagedExtent& one : std::span{extents_}.first(std::min(extents_.size(), kDamageNamedMax)))
+        named.push_back(title_of(one.segment) + " in object " + parts_.steps.name_of(one.extent.object).to_string());
     for (auto id = others_.begin(); id != others_.end() && named.size() < kDamageNamedMax; ++id)
         named.push_back("object " + parts_.steps.name_of(*id).to_string());
     if (named.empty()) return {};
     const std::size_t more = extents_.size() + others_.size() - named.size();
+    named.erase(std::ranges::unique(named).begin(), named.end());
     return "long-term storage has damage in " + join(named, ", ") +
            (more > 0 ? " and " + counted(more, "more place") : "");
 }

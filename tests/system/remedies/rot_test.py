@@ -220,6 +220,17 @@ class StandaloneTest(RotCase):
         said = run("admin", "verify", self.running.directory).out.decode().splitlines()[-1]
         self.assertRegex(said, r"^1 container, 2 segments, .* \d+ intact objects \([\d,]+ bytes\); result: damaged$")
 
+    def test_only_the_list_of_losses_gives_a_range(self) -> None:
+        """The bytes of a topic's extent differ from the positions that its readers lose."""
+        self.damage_the_topic()
+        self.running.start()
+        read = run("read", "kafka/topic", controller=self.controller)
+        self.refused(read, 1, "data is lost")
+        health = wait_for(lambda: reasons(self.running), "damage")
+        self.assertNotRegex(read.err + health, r"\d+ (to|and) \d+")
+        self.assertRegex(health, "segment kafka/topic/.*'millrace storage accept-loss', which lists the lost events")
+        self.assertIn(b"offsets 20 to 40", run("storage", "accept-loss", controller=self.controller).out)
+
     def test_a_flush_finds_an_emptied_object_and_an_outage_is_no_loss(self) -> None:
         self.running.kill()
         (path,) = self.objects(b"stream-1-0")
