@@ -4,6 +4,7 @@
 #pragma once
 
 #include "cli/command.h"
+#include "common/wire/deletion_note.h"
 
 namespace millrace::cli {
 
@@ -17,12 +18,15 @@ public:
     void fix_start() { has_start_ = true; }
 
     void note(const Error& truncation) {
-        remark(line_, truncation.detail() + "; continuing at the oldest remaining event");
+        is_loss_ = truncation.detail().contains(wire::kLossNote);
+        remark(line_,
+               truncation.detail() + (is_loss_ ? "; continuing there" : "; continuing at the oldest remaining event"));
         has_skipped_ = has_start_;
     }
 
     Result<void> outcome() const {
         if (!has_skipped_) return ok();
+        if (is_loss_) return Error{ErrorCode::kTruncated, "the output lacks lost events, and no read can return them"};
         return Error{ErrorCode::kTruncated,
                      "the output may lack events that were deleted before this command read them. Read more often, or "
                      "keep events longer"};
@@ -32,6 +36,7 @@ private:
     const CommandLine& line_;
     bool has_start_;
     bool has_skipped_ = false;
+    bool is_loss_ = false;  // of the last gap
 };
 
 }  // namespace millrace::cli

@@ -196,8 +196,9 @@ Task<Result<SegmentFetcher::Fetched>> SegmentFetcher::take_reply(wire::Message r
         offset_ = asks_again ? position() : gap->start_offset;
         cutter_.reset();
         if (asks_again) co_return Fetched{};
+        const char* const cause = gap->server_stack_trace == wire::kLossNote ? wire::kLossNote : "truncated away";
         co_return Fetched{.truncated = Error{ErrorCode::kTruncated,
-                                             where + ": truncated away up to offset " + std::to_string(offset_)},
+                                             where + ": " + cause + " up to offset " + std::to_string(offset_)},
                           .deletion_note = gap->server_stack_trace};
     }
     if (const auto* unsupported = std::get_if<wire::OperationUnsupported>(&reply)) {

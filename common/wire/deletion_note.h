@@ -13,6 +13,9 @@
 
 namespace millrace::wire {
 
+// The text for events that were not deleted, but lost in long-term storage.
+inline constexpr const char* kLossNote = "an operator has accepted the loss of the events";
+
 // All records that the reader passes have offsets below `before`.
 inline std::string deletion_note(std::int64_t partition, std::int64_t before) {
     return "deleted " + std::to_string(partition) + " " + std::to_string(before);

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/transport/send_reservation.h"
+#include "common/wire/deletion_note.h"
 #include "segmentstore/port/requests.h"
 
 namespace millrace::segmentstore {
@@ -30,6 +31,7 @@ void skip_accepted_loss(wire::ReadForm form, container::ReadOutcome& outcome) {
     if (outcome.resumes_at == 0 || form == wire::ReadForm::kEvents) return;
     outcome.status = container::ReadStatus::kTruncated;
     outcome.start_offset = outcome.resumes_at;
+    outcome.error = Error{ErrorCode::kTruncated, wire::kLossNote};
 }
 
 }  // namespace

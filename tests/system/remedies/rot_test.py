@@ -72,7 +72,7 @@ class RotCase(KafkaCase):
             # A loss before the first event is like a truncation, which a new reader does not count.
             has_hole = kept != [line for part in parts for line in part][80 - len(kept) :]
             read = run("read", f"kafka/{name}", controller=self.controller)
-            self.assertEqual((read.out.split(), "truncated" in read.err), (kept, len(kept) < 80))
+            self.assertEqual((read.out.split(), "accepted the loss" in read.err), (kept, len(kept) < 80))
             of_group = run("read", f"kafka/{name}", "--group", f"of-{name}", controller=self.controller)
             self.assertEqual((of_group.out.split(), of_group.code, read.code), (kept, int(has_hole), int(has_hole)))
             route = f"/api/v1/streams/kafka/{name}/page?from="
@@ -230,6 +230,15 @@ class StandaloneTest(RotCase):
         self.assertNotRegex(read.err + health, r"\d+ (to|and) \d+")
         self.assertRegex(health, "segment kafka/topic/.*'millrace storage accept-loss', which lists the lost events")
         self.assertIn(b"offsets 20 to 40", run("storage", "accept-loss", controller=self.controller).out)
+
+    def test_a_read_tells_an_accepted_loss_from_a_deletion(self) -> None:
+        self.damage_the_topic()
+        self.running.start()
+        self.accept()
+        for options in ((), ("--group", "g")):
+            read = run("read", "kafka/topic", *options, controller=self.controller)
+            self.refused(read, 1, "an operator has accepted the loss", "no read can return them")
+            self.assertNotRegex(read.err, "truncated|oldest|keep events longer")
 
     def test_a_flush_finds_an_emptied_object_and_an_outage_is_no_loss(self) -> None:
         self.running.kill()
