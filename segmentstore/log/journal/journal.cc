@@ -429,6 +429,7 @@ void JournalImpl::publish(const std::vector<PendingPtr>& batch, const std::vecto
                 break;
             case RecordType::kTruncate:
                 slot.entries.drop_before(pending.first_needed);
+                all_files_live_ = false;
                 slot.reads.ahead = nullptr;
                 slot.anchor = std::move(pending.pieces.front());
                 pending.done.set(pending.first_needed);

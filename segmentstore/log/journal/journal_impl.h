@@ -181,6 +181,7 @@ private:
     OpenFile active_;
     std::vector<SealedFile> sealed_;  // older files, oldest first
     bool retiring_ = false;           // a kRetired record is queued or being written
+    bool all_files_live_ = false;     // as last found; a truncation or a newly sealed file resets it
     std::uint64_t next_batch_ = 1;
     std::uint64_t synced_through_ = 0;
     bool witness_due_ = false;

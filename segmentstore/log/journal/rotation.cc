@@ -128,6 +128,7 @@ Task<Result<void>> JournalImpl::begin_file(FilePool::NewFile file, std::vector<S
     stats_.bytes_written += bytes.size();
     ++stats_.batches;
     sealed_ = std::move(older);
+    all_files_live_ = false;
     active_ = std::move(next);
     files_.set_active(active_.header.file_seq);
     metrics_.files.set(static_cast<double>(sealed_.size() + 1));
@@ -259,7 +260,7 @@ void JournalImpl::ask_for_truncation() {
 
 // Called when truncations are durable. The list of retired files goes through the queue like any other record.
 void JournalImpl::retire_dead_files() {
-    if (retiring_ || failure_) return;
+    if (retiring_ || failure_ || all_files_live_) return;
     const auto first_needed = [this](std::uint32_t log) {
         return slots_.at(ContainerId{log})->entries.first().number();
     };
@@ -267,7 +268,8 @@ void JournalImpl::retire_dead_files() {
     for (const SealedFile& file : sealed_) {
         if (file.use.dead(first_needed)) dead.push_back(file.item.file_seq);
     }
-    if (dead.empty()) return;
+    all_files_live_ = dead.empty();
+    if (all_files_live_) return;
     ByteBuffer body;
     encode_retired(dead, body);
     const std::size_t bytes = body.size();
