@@ -401,9 +401,12 @@ void add_group_commands(CLI::App& root, CommandLine& line) {
     add_share_options(*update, arguments->share);
     update->add_flag("--subscriber", arguments->share.is_subscriber,
                      "Make retention keep the unfinished records, up to a topic's --keep-at-most");
+    add_confirmation_options(*update, arguments->confirmation);
     add_client_options(*update, line);
     update->callback([&line, arguments] {
-        line.action = [&line, arguments] { return update_kafka_group(line, arguments->group, arguments->share); };
+        line.action = [&line, arguments] {
+            return update_kafka_group(line, arguments->group, arguments->share, arguments->confirmation);
+        };
     });
 
     CLI::App* retry = group->add_subcommand("retry", "Give a share group its dead records again");

@@ -13,6 +13,7 @@
 #include "cli/render/text_table.h"
 #include "common/base/text.h"
 #include "common/model/topic.h"
+#include "segmentstore/groups/group_settings.h"
 #include "server/frontend/json_text.h"
 #include "server/frontend/kafka_groups.h"
 #include "server/frontend/share_creation.h"
@@ -203,11 +204,7 @@ Result<records::KafkaGroups> change_kafka_group(const CommandLine& line, const K
                          ". Then run 'millrace group update' with --dead-letters"};
     }
     // The server refuses a topic that takes no letters yet. This dry run shows whether it refuses anything else.
-    KafkaRequest trial = request;
-    trial.set_action(KafkaRequest::CONFIGURE);
-    trial.set_only_checks(true);
-    trial.mutable_settings()->erase(kDeadLetterSetting);
-    if (auto checked = call_kafka_groups(line, trial); !checked) return checked;
+    MR_TRY_VOID(check_group_settings(line, request));
     MR_TRY_VOID(make_dead_letter_topic(line, request, true));
     return call_kafka_groups(line, request);
 }
@@ -246,7 +243,7 @@ Preview preview_kafka_change(const records::KafkaGroup& group, const KafkaReques
     return {
         {"resets " + kafka_group_with_lag(group), (change.to() == KafkaRequest::TIME ? "  skips up to " : "  skips ") +
                                                       counted_with_commas(static_cast<std::uint64_t>(lag), "record")},
-        lag > 0 || (group.lag_unknown() && change.to() != KafkaRequest::HEAD)};
+        lag > 0 || group.queue().dead() > 0 || (group.lag_unknown() && change.to() != KafkaRequest::HEAD)};
 }
 
 }  // namespace
@@ -257,6 +254,14 @@ Result<records::KafkaGroups> call_kafka_groups(const CommandLine& line, const Ka
         reply = co_await server::ask_kafka_groups(controllers, request);
     }));
     return reply;
+}
+
+Result<void> check_group_settings(const CommandLine& line, KafkaRequest request) {
+    request.set_action(KafkaRequest::CONFIGURE);
+    request.set_only_checks(true);
+    request.mutable_settings()->erase(kDeadLetterSetting);
+    MR_TRY_VOID(call_kafka_groups(line, request));
+    return ok();
 }
 
 Result<records::KafkaGroup> describe_kafka_group(const CommandLine& line, const std::string& group) {
@@ -274,9 +279,16 @@ Result<KafkaRequest> share_creation(const CommandLine& line, const KafkaGroupWor
 }
 
 std::string kafka_group_with_lag(const records::KafkaGroup& group) {
+    const auto dead = static_cast<std::uint64_t>(group.queue().dead());
     return (group.type() == "share" ? "queue " : "Kafka group ") + kafka_name(group) + ", with " +
            (group.lag_unknown() ? "an unknown lag"
-                                : counted_with_commas(static_cast<std::uint64_t>(group.lag()), "unread record"));
+                                : counted_with_commas(static_cast<std::uint64_t>(group.lag()), "unread record")) +
+           (dead > 0 ? " and " + counted_with_commas(dead, "dead record") : "");
+}
+
+bool subscribes(const google::protobuf::Map<std::string, std::string>& settings) {
+    const auto found = settings.find(kafka::groups::kSubscriberSetting);
+    return found != settings.end() && lower_case(found->second) == "true";
 }
 
 Result<GroupName> parse_kafka_group(const std::string& text) {
@@ -308,7 +320,8 @@ int create_share_group(const CommandLine& line, const KafkaGroupWords& words, co
     return report_group_change(line, *request, "created", true);
 }
 
-int update_kafka_group(const CommandLine& line, const std::string& group, const ShareGroupWords& share) {
+int update_kafka_group(const CommandLine& line, const std::string& group, const ShareGroupWords& share,
+                       const Confirmation& confirmation) {
     Result<KafkaRequest> request = request_about(group, share);
     if (!request) return fail_usage(line, request.error());
     if (request->settings().empty())
@@ -329,6 +342,15 @@ int update_kafka_group(const CommandLine& line, const std::string& group, const 
     if (const Result<void> checked = check_sources(line, *request, share); !checked) return fail(line, checked.error());
     request->clear_topics();
     request->set_action(KafkaRequest::CONFIGURE);
+    const auto preview = [&](Client&) -> Result<Preview> {
+        MR_TRY_VOID(check_group_settings(line, *request));
+        const records::KafkaGroup& now = found->groups(0);
+        if (!subscribes(now.settings()) || !request->settings().contains(kafka::groups::kSubscriberSetting) ||
+            subscribes(request->settings()))
+            return Preview{{"updates " + kafka_group_with_lag(now)}, false};
+        return Preview{{"ends the wait of retention for " + kafka_group_with_lag(now)}};
+    };
+    if (const auto code = confirm_loss(line, confirmation, preview)) return *code;
     const auto reply = change_kafka_group(line, *request, share);
     return reply ? report_group_change(line, *request, "updated", true) : fail(line, reply.error());
 }
@@ -375,6 +397,14 @@ int run_kafka_group(const CommandLine& line, const KafkaGroupWords& words, std::
         if (!found && found.error().is(ErrorCode::kNotFound) && !request.topics().empty())
             return Preview{{"creates Kafka group " + kafka_text(words.group)}, false};
         MR_TRY_VOID(found);
+        // Writers go on while the question is open, so a reset must stop at the ends that it has shown.
+        const auto& shown = found->groups(0).topics();
+        if (request.topics().empty() && words.action == KafkaRequest::RESET) *request.mutable_topics() = shown;
+        for (auto& topic : *request.mutable_topics()) {
+            if (const auto known = std::ranges::find(shown, topic.name(), &records::KafkaGroup::Topic::name);
+                known != shown.end())
+                topic = *known;
+        }
         return preview_kafka_change(found->groups(0), request);
     };
     if (const auto code = changes ? confirm_loss(line, words.confirmation, preview) : std::nullopt) return *code;

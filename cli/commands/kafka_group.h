@@ -40,7 +40,8 @@ Result<records::KafkaGroupsRequest> share_creation(const CommandLine& line, cons
 int retry_share_group(const CommandLine& line, const std::string& group);
 int create_share_group(const CommandLine& line, const KafkaGroupWords& words, const ShareGroupWords& share,
                        bool if_not_exists);
-int update_kafka_group(const CommandLine& line, const std::string& group, const ShareGroupWords& share);
+int update_kafka_group(const CommandLine& line, const std::string& group, const ShareGroupWords& share,
+                       const Confirmation& confirmation);
 
 // Returns the exit code. With `if_missing`, the user may have meant a reader group, and gets that error unless the
 // Kafka group exists.
@@ -52,6 +53,11 @@ Result<void> refuse_kafka_namesake(const CommandLine& line, const std::string& g
 Result<records::KafkaGroups> list_kafka_groups(const CommandLine& line, const std::string& scope);
 // "queue shop/mail, with 12 unread records"
 std::string kafka_group_with_lag(const records::KafkaGroup& group);
+// Asks whether the server would take the request's settings. It leaves out the topic for dead letters, which the caller
+// may have yet to prepare.
+Result<void> check_group_settings(const CommandLine& line, records::KafkaGroupsRequest request);
+// Whether retention waits for a queue with these settings.
+bool subscribes(const google::protobuf::Map<std::string, std::string>& settings);
 std::string kafka_groups_as_table(const records::KafkaGroups& list);
 int print_kafka_groups(const CommandLine& line, const std::string& scope, bool in_detail);
 

@@ -123,11 +123,10 @@ Result<Preview> preview_stream_deletion(const CommandLine& line, Client& client,
     return preview;
 }
 
-Result<Preview> preview_truncation(const CommandLine& line, Client& client, const StreamName& stream,
-                                   const StreamPlace& place) {
-    MR_TRY(const Position position, locate(place, stream, client.streams()));
+Preview preview_truncation(const CommandLine& line, Client& client, const Position& position, bool is_tail) {
+    const StreamName& stream = position.stream;
     const ByteCount all = kept_bytes(client, stream);
-    Preview preview{{"deletes " + amount_text(place.tail ? all : bytes_before(client, position)) + " of stream " +
+    Preview preview{{"deletes " + amount_text(is_tail ? all : bytes_before(client, position)) + " of stream " +
                      stream.to_string() + ", which has " + amount_text(all)}};
     add_dependents(line, client, stream, preview);
     return preview;
@@ -233,8 +232,8 @@ Preview preview_reset(Client& client, const GroupName& group, const std::vector<
     Preview preview{{"resets group " + group.to_string()}, false};
     for (const GroupDescription::Stream& old : now->streams) {
         const StreamName& stream = old.position.stream;
-        if (old.deleted) continue;
         const auto next = std::ranges::find(starts, stream, &GroupStream::stream);
+        if (old.deleted && next == starts.end()) continue;
         if (next == starts.end()) {
             preview.lines.push_back("  leaves " + stream.to_string() + " with " + amount_text(old.unread_bytes) +
                                     " unread");
@@ -249,7 +248,8 @@ Preview preview_reset(Client& client, const GroupName& group, const std::vector<
             return ranges || !ranges.error().is(ErrorCode::kTruncated) ? ranges
                                                                        : client.batch_ranges(stream, {{}, end});
         };
-        const auto before = unread_from(old.position);
+        // The group has read nothing of a stream that was created again.
+        const auto before = unread_from(old.deleted ? std::nullopt : std::optional{old.position});
         const auto after = unread_from(next->from);
         const ByteCount skipped = surplus_bytes(before, after);
         preview.has_loss = preview.has_loss || skipped != 0;

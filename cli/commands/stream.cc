@@ -293,7 +293,10 @@ int update_stream(const CommandLine& line, const StreamArguments& arguments) {
         const auto config = apply(words, *before);
         if (!config) return fail_usage(line, config.error());
         for (const std::string& doubt : doubtful_amounts(words, config->retention)) remark(line, doubt);
-        const auto preview = [&](Client& client) {
+        const auto preview = [&](Client& client) -> Result<Preview> {
+            MR_TRY(const std::string exact_name, streams.topic_name(name));
+            if (exact_name.empty() && !settings->empty())
+                return Error{ErrorCode::kFailedPrecondition, name.to_string() + " is no topic, so it has no settings"};
             TopicSettingChanges changes = *settings;
             for (const auto& [limit, value] : limit_changes(words, config->retention))
                 changes[limit] = value.value_or("-1");
@@ -326,10 +329,19 @@ Result<StreamPlace> parse_truncation(const CommandLine& line, const std::string&
 
 int truncate_stream(const CommandLine& line, const StreamArguments& arguments) {
     return with_stream(line, arguments.stream, [&](const StreamName& name, StreamManager& streams) {
-        const auto place = parse_truncation(line, arguments.at, name);
+        auto place = parse_truncation(line, arguments.at, name);
         if (!place) return fail_usage(line, place.error());
-        const auto preview = [&](Client& client) { return preview_truncation(line, client, name, *place); };
+        std::optional<Position> shown;
+        const auto preview = [&](Client& client) -> Result<Preview> {
+            MR_TRY(shown, locate(*place, name, streams));
+            return preview_truncation(line, client, *shown, place->tail);
+        };
         if (const auto code = confirm_loss(line, arguments.topic.confirmation, preview)) return *code;
+        // Writers go on while the question is open, and the answer does not cover their events.
+        if (shown && place->tail) {
+            if (const auto tail = streams.tail(name); !tail || tail->offsets != shown->offsets)
+                place = StreamPlace{.position = shown};
+        }
         const auto position = truncate_at(line, name, streams, *place);
         if (!position) return fail(line, position.error());
         const std::string head = position->to_string();

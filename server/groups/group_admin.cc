@@ -278,7 +278,7 @@ GroupAdmin::Answer GroupAdmin::change_at_owner(Request request) {
     co_return Error{ErrorCode::kUnavailable, "the group keeps changing, or its coordinator has moved", Fate::kUnknown};
 }
 
-Task<Result<void>> GroupAdmin::locate(Request& request) {
+Task<Result<void>> GroupAdmin::locate(Request& request, std::map<groups::PartitionKey, std::int64_t> ends) {
     const Deadline deadline = Deadline::after(shared_.main.clock, kNodeWorkLimit);
     records::KafkaGroups timed;
     if (request.to() == Request::TIME) {
@@ -303,6 +303,8 @@ Task<Result<void>> GroupAdmin::locate(Request& request) {
                            : request.to() == Request::TAIL
                                ? found.partitions(index).end_offset()
                                : at_time.try_emplace({found.id(), index}, -1).first->second);
+            if (const auto end = ends.find({found.id(), index}); end != ends.end())
+                one.set_offset(std::min(one.offset(), std::max(end->second, found.partitions(index).start_offset())));
             if (one.offset() >= 0) continue;
             co_return Error{ErrorCode::kUnavailable, "partition " + std::to_string(index) + " of topic " +
                                                          topic.name() +
@@ -373,7 +375,13 @@ GroupAdmin::Answer GroupAdmin::serve_group(const Caller& caller, Request request
             request.add_topics()->set_name(name);
             detail += " " + name;
         }
-        MR_CO_TRY_VOID(co_await locate(request));
+        // A user has agreed to skip the records that a question showed, so the newer ones must stay unread.
+        std::map<groups::PartitionKey, std::int64_t> ends;
+        for (const auto& topic : given) {
+            for (const auto& one : topic.partitions())
+                if (one.end() >= 0) ends[{topic.id(), one.index()}] = one.end();
+        }
+        MR_CO_TRY_VOID(co_await locate(request, std::move(ends)));
     }
     if (configures) {
         MR_CO_TRY_VOID(co_await check_settings(caller, request, group));

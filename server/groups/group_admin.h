@@ -7,6 +7,7 @@
 // Thread rule: the main loop. Lifetime: the arguments outlive it, and it outlives its calls.
 #pragma once
 
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -61,8 +62,8 @@ private:
     Answer abort_transaction(const Caller& caller, Request request);
     // Checks the values and the permissions, and leaves only the settings that change.
     Task<Result<void>> check_settings(const Caller& caller, Request& request, const records::KafkaGroup& group);
-    // Fills in the offsets of the request's topics.
-    Task<Result<void>> locate(Request& request);
+    // Fills in the offsets of the request's topics. None lies after its partition's entry in `ends`.
+    Task<Result<void>> locate(Request& request, std::map<groups::PartitionKey, std::int64_t> ends = {});
 
     Shared& shared_;
     LocalGroups& local_;

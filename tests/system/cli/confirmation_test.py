@@ -28,8 +28,8 @@ class ConfirmationTest(SystemTest):
     def out(self, line, stdin=b""):
         return self.done(self.cli(line, stdin)).out.decode()
 
-    def typed(self, line, answer):
-        return run_at_terminal(*shlex.split(line), controller=self.controller, answer=answer)
+    def typed(self, line, answer, meanwhile=None):
+        return run_at_terminal(*shlex.split(line), controller=self.controller, answer=answer, meanwhile=meanwhile)
 
     def unread(self):
         return json.loads(self.out("group describe s/indexer -o json"))["unread_bytes"]
@@ -37,7 +37,7 @@ class ConfirmationTest(SystemTest):
     def add_topic(self):
         self.out("stream create s/my_orders --partitions 1")
         self.out("write s/my_orders --key k", stdin=EVENTS)
-        self.out("group create s/mail my_orders --share")
+        self.out("group create s/mail my_orders --share --subscriber")
 
     def test_a_dry_run_and_a_refusal_show_the_loss_and_change_nothing(self):
         self.add_topic()
@@ -69,6 +69,7 @@ class ConfirmationTest(SystemTest):
             "group reset s/indexer --to 2999-01-01T00:00Z": ("skips 900 B",),
             "group reset s/indexer --to current --stream my_orders": ("leaves s/web with 900 B unread",),
             "group reset s/mail --to tail": ("skips 9 records",),
+            "group update s/mail --set millrace.share.subscriber=false": ("ends the wait of retention for " + queue,),
         }
         views = ("stream describe s/web", "stream describe s/my_orders", "group list", "bookmark list", "table list")
         before = [self.out(view) for view in (*views, "schema list s")]
@@ -89,6 +90,32 @@ class ConfirmationTest(SystemTest):
             self.out("write s/web", stdin=EVENTS)
         self.done(self.typed("scope delete s --recursive", "yes"))
         self.refused(self.cli("scope list s"), 1, "does not exist")
+
+    def test_an_answer_spares_the_events_that_came_after_the_question(self):
+        self.add_topic()
+        for line, stream, rest in (
+            ("group reset s/indexer --to tail", "web", "read s/web --group indexer"),
+            ("group reset s/mail --to tail", "my_orders", "work s/mail --until-idle 0 -- cat"),
+            ("stream truncate s/web --at tail", "web", "read s/web"),
+            ("stream truncate s/my_orders --at tail", "my_orders", "read s/my_orders"),
+        ):
+            with self.subTest(line):
+                self.done(self.typed(line, "y", lambda: self.out(f"write s/{stream}", stdin=b"new\n")))
+                self.assertEqual(self.out(rest).strip(), "new")
+
+    def test_a_reset_counts_the_backlog_of_a_recreated_stream(self):
+        self.out("stream delete s/web --seal")
+        self.out("stream create s/web")
+        self.out("write s/web", stdin=EVENTS[:93])
+        self.refused(self.typed("group reset s/indexer --to tail", "n"), 1, "skips 100 B", "[y/N]")
+
+    def test_a_reset_names_the_dead_records_that_a_queue_forgets(self):
+        self.add_topic()
+        self.out("work s/mail --until-idle 0 -- sh -c 'exit 65'")
+        self.refused(self.typed("group reset s/mail --to tail", "n"), 1, "and 9 dead records", "[y/N]")
+
+    def test_a_dry_run_refuses_a_setting_for_a_stream(self):
+        self.refused(self.cli("stream update s/web --set retention.ms=5 --dry-run"), 1, "no topic")
 
     def test_a_change_without_a_loss_has_no_question(self):
         self.out("stream update s/web --retention 7d")
