@@ -154,12 +154,16 @@ struct Planner {
     Result<void> visit(const GroupSetup& wanted) {
         const std::string name = "group " + wanted.name.to_string();
         MR_TRY(const auto now, if_present(client.groups().configuration(wanted.name)));
-        const std::string changed = now ? differences(GroupSetup{"", wanted.name, *now}, wanted) : "";
-        if (now && changed.empty()) return ok();
         for (const GroupStream& one : wanted.config.streams) MR_TRY_VOID(future_stream(one.stream));
         const auto make = [&client = client, &wanted, is_new = !now] { return make_group(client, wanted, is_new); };
         if (!now) return plan.add("create " + name, make);
         MR_TRY(const GroupDescription group, client.groups().describe(wanted.name));
+        std::string changed = differences(GroupSetup{"", wanted.name, *now}, wanted);
+        for (const GroupDescription::Stream& one : group.streams) {
+            if (one.deleted)
+                changed += (changed.empty() ? "" : ", ") + one.position.stream.to_string() + " was deleted";
+        }
+        if (changed.empty()) return ok();
         // The change is a reset, after which workers with state refuse their table.
         if (group.marked)
             return refused_change(name + " has readers with bookmarks or state, so it cannot change: " + changed);
@@ -245,16 +249,9 @@ struct Planner {
             reset.set_action(Request::RESET);
             reset.clear_settings();
             requests = reset.topics().empty() ? std::vector{change} : std::vector{change, reset};
-            const auto subscribes = [](const auto& all) {
-                return all.contains(kafka::groups::kSubscriberSetting) &&
-                       all.at(kafka::groups::kSubscriberSetting) == "true";
-            };
             if (subscribes(now.settings()) && !subscribes(wanted.creation.settings()))
                 add_losses({{"ends the wait of retention for " + kafka_group_with_lag(now)}});
-            // The server would refuse a topic for dead letters that the plan has yet to prepare.
-            settings.erase(kafka::groups::kDeadLettersSetting);
-            change.set_only_checks(true);
-            MR_TRY_VOID(call_kafka_groups(line, change));
+            MR_TRY_VOID(check_group_settings(line, change));
         }
         return plan.add(is_new ? "create " + name : "update " + name + ": " + changed,
                         [&line = line, requests]() -> Result<void> {

@@ -161,6 +161,17 @@ queues: {mail: {topics: [late], settings: {share.delivery.count.limit: 7}}}
         self.converge(text % 6)
         self.assertEqual(self.out("read s/a --group g"), "")
 
+    def test_a_group_reads_its_stream_again_after_a_deletion(self):
+        text = "scope: s\nstreams: {a: {}}\ngroups: {g: {streams: [a]}}"
+        self.converge(text)
+        for recreated in (False, True):
+            self.out("stream delete s/a --seal")
+            if recreated:
+                self.out("stream create s/a")
+            self.assertIn("update group s/g: s/a was deleted", self.converge(text))
+            self.out("write s/a", stdin=b"new\n")
+            self.assertEqual(self.out("read s/a --group g"), "new\n")
+
     def test_numbers_are_decimal_and_names_stay_text(self):
         names = ("no", "On", "null", "1.10", "1e3", "0x1f", "2027-01-06")
         streams = "".join(f"  {name}:\n" for name in names)
