@@ -23,6 +23,10 @@ QueueWatch::Progress QueueWatch::look() {
     if (!reply || reply->groups(0).lag_unknown()) return Progress::kGoesOn;
     const records::KafkaQueue& queue = reply->groups(0).queue();
     report_losses(queue);
+    // A dead record is unfinished until its letter is written, so the workers would otherwise idle without a reason.
+    const std::string obstacle = queue.dying() > 0 ? queue.trouble() : "";
+    if (std::exchange(obstacle_, obstacle) != obstacle && !obstacle.empty())
+        remark(line_, "dead letters wait: " + obstacle);
     if (reply->groups(0).lag() == 0) return Progress::kFinished;
     const bool only_fails = queue.workable() + queue.dying() == 0 && queue.paused() <= queue.failing();
     return only_fails && queue.failing() > 0 && queue.delivery_limit() == 0 ? Progress::kStuck : Progress::kGoesOn;

@@ -7,6 +7,7 @@
 #include <atomic>
 #include <cstdint>
 #include <optional>
+#include <string>
 #include <utility>
 
 #include "cli/command.h"
@@ -46,6 +47,7 @@ private:
     const CommandLine& line_;
     const GroupName group_;
     std::optional<Counts> seen_;
+    std::string obstacle_;  // why dead letters wait, as last reported
     std::int64_t dropped_ = 0;
     std::int64_t deaths_ = 0;
     std::atomic<std::int64_t> reported_deaths_ = 0;

@@ -278,6 +278,16 @@ class CommandTest(WorkersCase):
         script = "echo $RECORD_DELIVERIES; [ $RECORD_OFFSET$RECORD_DELIVERIES != 11 ]"
         self.assertEqual(self.cli("work", "kafka/g_1", "--until-idle", 0, "--", "sh", "-c", script), b"1\n1\n2\n")
 
+    def test_a_worker_says_why_a_dead_letter_waits(self) -> None:
+        self.start()
+        self.cli("stream", "delete", "kafka/failed", "--seal")
+        self.write("a")
+        words = ("work", "kafka/g_1", "--controller", self.controller, "--until-idle", "0", "--", "sh", "-c", "exit 65")
+        worker = self.program("worker", [MILLRACE, *words])
+        worker.wait_for(lambda: "dead letters wait: " in worker.err.read_text(), "the cause")
+        self.cli("group", "update", "kafka/g_1", "--dead-letters", "other")
+        worker.finish()
+
     def test_no_program_gets_an_omitted_value_and_the_log_names_the_drop(self) -> None:
         self.start()
         self.cli("stream", "create", "kafka/large")
