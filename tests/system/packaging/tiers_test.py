@@ -76,7 +76,7 @@ class TiersTest(SystemTest):
             self.assertTrue("tiers.main()" in source and re.search(r"@tiers\.(second|both)", source), program)
 
     def test_each_program_of_a_system_test_is_built_before_the_tests_begin(self):
-        """The other targets of a tier compile beside the tests, so a test that needed one of them would race with it."""
+        """A tier's other targets compile beside the tests, so a test that needed one would race with the compiler."""
         text = (ROOT / "tests/system/CMakeLists.txt").read_text()
         programs = re.findall(r"add_(?:executable|library)\((\S+)", text)
         self.assertTrue(programs)
