@@ -34,6 +34,7 @@ LOADS = {
     "state-cost": "a count by key, exactly once",
     "state-peers/rate": "a count by key, exactly once, with 100,000 keys",
     "state-peers/takeover": "a takeover of ten million keys",
+    "jobs": "everyday jobs",
     "flink": "Flink jobs",
     "cluster": "three nodes",
     "loops": "writes to three nodes with 8 loops",
