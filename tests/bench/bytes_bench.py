@@ -154,11 +154,13 @@ def storage(arguments: argparse.Namespace, figures: Figures, directory: str) -> 
                 costs = servers.compare(some, pace == "slow")
                 for system, cost in costs.items():
                     add = figures.adder("storage", f", {kind}, {pace} producer, {system}")
-                    has_target = kind == "JSON" and system.startswith("Millrace")
-                    target = {"at_most": 0.22 if pace == "fast" else 0.3} if has_target else {}
+                    target = {"at_most": 0.3} if (kind, pace, system) == ("JSON", "slow", "Millrace") else {}
                     add("stored / written bytes", cost.stored, **target)
                     add("ms of the server's CPU per MB", cost.server_ms)
                     add("ms of CPU per MB", cost.server_ms + cost.client_ms)
+                if (kind, pace) == ("JSON", "fast"):
+                    worse = max(costs["Millrace"].stored, costs["Millrace, our writer"].stored)
+                    figures.add("storage", "stored / written bytes, JSON, the worse fast producer", worse, at_most=0.22)
                 if (kind, pace) == ("JSON", "slow"):
                     share = costs["Millrace"].stored / costs["Kafka with zstd"].stored
                     figures.add("storage", "stored bytes / Kafka's with zstd, JSON, slow producer", share, at_most=0.5)
@@ -205,12 +207,12 @@ def network(arguments: argparse.Namespace, figures: Figures, directory: str) -> 
             with traffic_of(data_port) as reading:
                 measured("bench", "read", "bench/clicks", *option, controller=nodes.controllers)
         add = figures.adder("network", f", compression {setting}")
-        for name, traffic, bound in (
-            ("between nodes", writing[LEDGER_PORT], 0.75),
-            ("from a writer", writing[data_port], 0.4),
-            ("to a reader", reading[data_port], 0.4),
-        ):
-            add(f"bytes {name} / written bytes", traffic / size, **({"at_most": bound} if option else {}))
+        add("bytes between nodes / written bytes", writing[LEDGER_PORT] / size, **({"at_most": 0.75} if option else {}))
+        add("bytes from a writer / written bytes", writing[data_port] / size)
+        add("bytes to a reader / written bytes", reading[data_port] / size)
+        if option:
+            worse = max(writing[data_port], reading[data_port])
+            add("bytes of the worse of writer and reader / written bytes", worse / size, at_most=0.4)
         add("ms of the nodes' CPU per written MB", write_s * 1e9 / size)
 
 

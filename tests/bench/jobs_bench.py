@@ -32,6 +32,12 @@ from lib.sample_events import click_fields
 Add = Callable[..., None]
 # The number of a click's fields in each size.
 SIZES = {"100 B": 3, "410 B": 11}
+FORMATS = ("Avro", "JSON Schema", "Protobuf")
+# For each scenario with a target: the target's name, the job with a schema, and its plainest form.
+TARGETS = {
+    "commands": ("times a plain write", "write --schema", "write"),
+    "pages": ("times a page of text", "decode=true", "text"),
+}
 
 
 class Jobs:
@@ -85,11 +91,12 @@ class Jobs:
         avro = {"type": "record", "name": "Click", "fields": [{"name": n, "type": t} for n, t in types("long")]}
         described = {"type": "object", "properties": {n: {"type": t} for n, t in types("integer")}}
         fields = [f"{t} {n} = {number};" for number, (n, t) in enumerate(types("int64"), 1)]
-        return {
-            "Avro": self.file("click.avsc", [json.dumps(avro)]),
-            "JSON Schema": self.file("click.json", [json.dumps(described)]),
-            "Protobuf": self.file("click.proto", ['syntax = "proto3"; message Click {', *fields, "}"]),
-        }
+        files = (
+            self.file("click.avsc", [json.dumps(avro)]),
+            self.file("click.json", [json.dumps(described)]),
+            self.file("click.proto", ['syntax = "proto3"; message Click {', *fields, "}"]),
+        )
+        return dict(zip(FORMATS, files, strict=True))
 
 
 def clicks_of(fields: int, count: int) -> list[dict[str, Any]]:
@@ -101,7 +108,7 @@ def commands(jobs: Jobs, add: Add, arguments: argparse.Namespace, clicks: list[d
     plain, stream = jobs.file("clicks", lines), jobs.stream("plain")
     # The first run pays for the server's fresh memory and journal files.
     jobs.cli("write", jobs.stream("warm"), plain)
-    add("us, write", written := jobs.microseconds(count, "write", stream, plain))
+    add("us, write", jobs.microseconds(count, "write", stream, plain))
     before = jobs.sent_bytes()
     jobs.cli("read", stream, "--last", "10")
     add("KB, read --last 10", (jobs.sent_bytes() - before) / 1e3, at_most=1000)
@@ -111,8 +118,7 @@ def commands(jobs: Jobs, add: Add, arguments: argparse.Namespace, clicks: list[d
     add("us, write --framing json", jobs.microseconds(count, "write", jobs.stream("f"), framed, "--framing", "json"))
     for number, (name, schema) in enumerate(jobs.schemas(clicks[0]).items()):
         command = ("write", jobs.stream(f"typed{number}", schema), plain, "--schema")
-        add(f"us, write --schema, {name}", typed := jobs.microseconds(count, *command))
-        add(f"times a plain write, {name}", typed / written, at_most=3)
+        add(f"us, write --schema, {name}", jobs.microseconds(count, *command))
         add(f"us, write --schema --key-name, {name}", jobs.microseconds(count, *command, "--key-name", "id"))
 
 
@@ -128,14 +134,13 @@ def pages(jobs: Jobs, add: Add, arguments: argparse.Namespace, clicks: list[dict
 
     plain, stream = jobs.file("clicks", [json.dumps(click) for click in clicks]), jobs.stream("plain")
     jobs.cli("write", stream, plain)
-    add("us, text", text := microseconds(stream))
+    add("us, text", microseconds(stream))
     add("us, format=json", microseconds(stream, format="json"))
     add("us, where", microseconds(stream, where="type=none"))
     for number, (name, schema) in enumerate(jobs.schemas(clicks[0]).items()):
         typed = jobs.stream(f"typed{number}", schema)
         jobs.cli("write", typed, plain, "--schema")
-        add(f"us, decode=true, {name}", decoded := microseconds(typed, format="json", decode="true"))
-        add(f"times a page of text, {name}", decoded / text, at_most=3)
+        add(f"us, decode=true, {name}", microseconds(typed, format="json", decode="true"))
 
 
 def tables(jobs: Jobs, add: Add, arguments: argparse.Namespace, clicks: list[dict[str, Any]]) -> None:
@@ -149,6 +154,20 @@ def start(jobs: Jobs, add: Add, arguments: argparse.Namespace, _clicks: list[dic
     for number in range(arguments.streams):
         jobs.cli("stream", "create", f"bench/s{number}")
     add("us a stream, stream list -l", jobs.microseconds(arguments.streams, "stream", "list", "bench", "-l"))
+
+
+def add_worst(figures: Figures, scenario: str) -> None:
+    """Judges the round that has just ended."""
+
+    def microseconds(job: str) -> float:
+        return float(figures.samples[scenario, f"us, {job}"][-1])
+
+    name, typed, plain = TARGETS[scenario]
+    ratios = (
+        microseconds(f"{typed}, {kind}, {size}") / microseconds(f"{plain}, {size}")
+        for kind, size in itertools.product(FORMATS, SIZES)
+    )
+    figures.add(scenario, f"{name}, the worst format and size", max(ratios), at_most=3)
 
 
 def main() -> None:
@@ -166,6 +185,8 @@ def main() -> None:
                 contextlib.closing(BenchServer(f"{directory}/data")) as server,
             ):
                 scenarios[name](Jobs(server.start(), directory), figures.adder(name, suffix), arguments, events)
+        if name in TARGETS:
+            add_worst(figures, name)
     figures.summary()
 
 

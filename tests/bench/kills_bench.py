@@ -37,17 +37,9 @@ def main():
     )
     parser.add_argument("--raw-kills", type=int, default=70, help="under raw frames, in all kinds of moments")
     arguments = parser.parse()
-    figures = Figures(arguments.json)
-    for loop, kills, what in (
-        ("kill_loop", arguments.client_kills, "C++ client"),
-        ("raw_kill_loop", arguments.raw_kills, "raw frames"),
-    ):
-        figures.add(
-            "B12",
-            f"lost, doubled and reordered in {kills} kills, {what}",
-            wrong_events(loop, kills, arguments.directory),
-            at_most=0,
-        )
+    loops = {"kill_loop": arguments.client_kills, "raw_kill_loop": arguments.raw_kills}
+    wrong = sum(wrong_events(loop, kills, arguments.directory) for loop, kills in loops.items())
+    Figures(arguments.json).add("B12", f"lost, doubled and reordered in {sum(loops.values())} kills", wrong, at_most=0)
 
 
 if __name__ == "__main__":

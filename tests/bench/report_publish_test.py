@@ -268,5 +268,5 @@ class PublishTest(unittest.TestCase):
         self.assertEqual(report_pages.lacking(self.root, "year", self.first), [])
         self.assertIn("| znodes | 30 | 360 |", self.page(BENCHMARKS))
         self.assertIn("](../figures/year.svg)", self.page(BENCHMARKS))
-        self.assertIn("| znodes, day 365 ÷ day 30 | 12 | at most 2 | **missed** |", self.page(TARGETS))
+        self.assertIn("memory and znodes, day 365 ÷ day 30 | 12 | at most 2 | **missed** |", self.page(TARGETS))
         self.assertIn("znodes", self.page("docs/figures/year.svg"))

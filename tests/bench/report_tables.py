@@ -174,6 +174,8 @@ def costs() -> dict[str, Table]:
                 for scenario, job in (
                     ("commands", "write"),
                     ("commands", "write --schema, Avro"),
+                    ("commands", "write --schema, JSON Schema"),
+                    ("commands", "write --schema, Protobuf"),
                     ("commands", "read"),
                     ("commands", "read --framing json"),
                     ("pages", "decode=true, Avro"),

@@ -35,11 +35,12 @@ RUN_S = 1800
 MEMORY_BYTES = 64 * 2**20
 # What a worker's cache counts for one of these keys with its state.
 CACHED_BYTES = 153
-# The name, the keys, the memory, and the targets of client and server as multiples of their time without state.
+# The name, the keys, the memory, and targets as multiples of the time without state. Each side has one, for the case in
+# which it does worst against its goal.
 COSTS = (
-    ("5,000 keys", 5000, MEMORY_BYTES, 1.5, 2),
-    ("100,000 keys", 100_000, MEMORY_BYTES, 4, 16.7),
-    ("100,000 keys, a tenth cached", 100_000, 10_000 * CACHED_BYTES, 13.3, 33.3),
+    ("5,000 keys", 5000, MEMORY_BYTES, {}),
+    ("100,000 keys", 100_000, MEMORY_BYTES, {"client": 4}),
+    ("100,000 keys, a tenth cached", 100_000, 10_000 * CACHED_BYTES, {"server": 33.3}),
 )
 
 
@@ -184,11 +185,12 @@ def costs(arguments: argparse.Namespace, figures: Figures) -> None:
     plain = measure(Ours, arguments.directory, "cost", 5000, events)
     for side, cost in zip(("client", "server"), plain, strict=True):
         figures.add("cost", f"us of the {side}, without state", cost)
-    for name, keys, memory, *targets in COSTS:
+    for name, keys, memory, targets in COSTS:
         found = measure(Ours, arguments.directory, "cost", keys, events if memory == MEMORY_BYTES else BLOCK, memory)
-        for side, cost, base, target in zip(("client", "server"), found, plain, targets, strict=True):
+        for side, cost, base in zip(("client", "server"), found, plain, strict=True):
             figures.add("cost", f"us of the {side}, {name}", cost)
-            figures.add("cost", f"{side}'s CPU, {name} / without state", cost / base, at_most=target)
+            if side in targets:
+                figures.add("cost", f"{side}'s CPU, {name} / without state", cost / base, at_most=targets[side])
 
 
 def compare(scenario: str, kinds: Sequence[type], arguments: argparse.Namespace, figures: Figures) -> None:

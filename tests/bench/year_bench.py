@@ -88,17 +88,20 @@ def main() -> int:
         parser.error(f"--days must be at least {MONTH}")
     series = simulate(arguments.days, arguments.windows, arguments.streams)
     figures = Figures(arguments.json)
-    rows, grown = [], []
+    rows, grown, growths = [], [], {}
     for figure in FIGURES:
         day, month, end = (value_at(series, figure, one) for one in (1, MONTH, arguments.days))
-        target = {"at_most": GROWTH_MAX} if figure.key in ("memory", "znodes") else {}
         figures.add("year", f"{figure.title}, day {MONTH}", month)
         figures.add("year", f"{figure.title}, day {arguments.days}", end)
-        growth = end / month if month else (math.inf if end else 1)
-        figures.add("year", f"{figure.title}, day {arguments.days} / day {MONTH}", growth, **target)
+        growths[figure.key] = end / month if month else (math.inf if end else 1)
+        figures.add("year", f"{figure.title}, day {arguments.days} / day {MONTH}", growths[figure.key])
         rows.append([figure.title, number(day), number(month), number(end)])
         if figure.bounded and not figure.misses and end > GROWTH_MAX * month:
             grown.append(figure.title)
+    worse = max(growths["memory"], growths["znodes"])
+    figures.add(
+        "year", f"the worse of memory and znodes, day {arguments.days} / day {MONTH}", worse, at_most=GROWTH_MAX
+    )
     figures.summary()
     print(table(["figure", "day 1", f"day {MONTH}", f"day {arguments.days}"], rows))
     curves = {figure.title: points_of(series, figure, arguments.days) for figure in FIGURES if figure.plotted}
