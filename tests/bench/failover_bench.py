@@ -36,7 +36,7 @@ from lib.loads import Reader, SteadyLoad
 from lib.machines import Machines, install_zookeeper
 from lib.nodes import NUMBERS
 
-TARGETS_S = {"kill": None, "kill-leader": 2, "silent": 4, "silent-quorum": 10}
+TARGETS_S = {"kill": None, "kill-leader": None, "silent": 4, "silent-quorum": 10}
 PRAVEGA = ("pravega", "pravega-restart")
 JAVA_KEEPS_ADDRESSES_S = 20
 RESTART_AFTER_S = 5

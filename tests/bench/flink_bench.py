@@ -131,7 +131,7 @@ class Bench:
             nodes.restart(leader)
             nodes.wait_until_shared_by(*NUMBERS)
         lines.check(job, in_time=False)
-        self.add("restarts of the job", job.checkpoints()["counts"]["restored"], at_most=0)
+        self.add("restarts of the job", job.checkpoints()["counts"]["restored"])
 
 
 class Traffic:

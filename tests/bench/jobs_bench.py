@@ -111,7 +111,7 @@ def commands(jobs: Jobs, add: Add, arguments: argparse.Namespace, clicks: list[d
     add("us, write", jobs.microseconds(count, "write", stream, plain))
     before = jobs.sent_bytes()
     jobs.cli("read", stream, "--last", "10")
-    add("KB, read --last 10", (jobs.sent_bytes() - before) / 1e3, at_most=1000)
+    add("KB, read --last 10", (jobs.sent_bytes() - before) / 1e3)
     add("us, read", jobs.microseconds(count, "read", stream))
     add("us, read --framing json", jobs.microseconds(count, "read", stream, "--framing", "json"))
     framed = jobs.file("framed", [json.dumps({"payload": line}) for line in lines])

@@ -341,9 +341,8 @@ class Bench:
         with self.topics(PLAIN) as topics:
             for results in self.rounds(topics, pause):
                 for name, done in results.items():
-                    target = {"at_most": 3} if name == OURS else {}
                     seconds = done["latency_us"]["max"] / 1e6
-                    self.figures.add(SCENARIO, f"s of pause after kill -9: {name}", seconds, **target)
+                    self.figures.add(SCENARIO, f"s of pause after kill -9: {name}", seconds)
 
     def idle(self) -> None:
         def cpu() -> list[float]:

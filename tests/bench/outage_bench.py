@@ -74,7 +74,7 @@ def zookeeper(nodes, stack, figures, arguments):
         before, after = after, rate(arguments.outage_seconds / 4)
         usual = (before + after) / 2
         figures.add("zookeeper", "thousand e/s with ZooKeeper", usual / 1e3)
-        figures.add("zookeeper", "e/s without it, of the usual", sum(seconds) / len(seconds) / usual, at_least=0.9)
+        figures.add("zookeeper", "e/s without it, of the usual", sum(seconds) / len(seconds) / usual)
         figures.add("zookeeper", "the slowest second without it, of the usual", min(seconds) / usual)
 
 

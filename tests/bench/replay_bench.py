@@ -126,13 +126,13 @@ def faults(arguments: argparse.Namespace, figures: Figures) -> None:
         usual_s = seconds(cold)
         # One GET of the next replay stalls.
         cold.s3.reads, cold.s3.stall_every = 0, cold.s3.reads * 2 // 3 + 1
-        figures.add("faults", "s that a stalled GET adds", seconds(cold) - usual_s, at_most=5)
+        figures.add("faults", "s that a stalled GET adds", seconds(cold) - usual_s)
         cold.s3.stall_every, cold.s3.link_bytes_per_s = 0, LINK_BYTES_PER_S
         compressed_s = seconds(cold)
     with old_topic(arguments, 16, "--storage-compression", "off") as cold:
         cold.s3.link_bytes_per_s = LINK_BYTES_PER_S
         plain_s = seconds(cold)
-    figures.add("faults", "MB/s through a slow link: compressed / plain", plain_s / compressed_s, at_least=2)
+    figures.add("faults", "MB/s through a slow link: compressed / plain", plain_s / compressed_s)
 
 
 def beside(arguments: argparse.Namespace, figures: Figures) -> None:

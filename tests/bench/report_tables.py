@@ -23,7 +23,7 @@ OURS_CPP = "Millrace, C++ client"
 US_TO_MS = 1e-3
 one_node, three_nodes = of("peers", "B17"), of("cluster-peers", "B18")
 year, elastic, commits = of("year"), of("elastic", "flink"), of("transaction-peers", "B11")
-replay, drain = of("replay"), of("replay", "drain")
+replay, drain, faults = of("replay"), of("replay", "drain"), of("replay", "faults")
 
 
 def of_cpp(part: str, scenario: str) -> Callable[[str], Figure]:
@@ -96,7 +96,7 @@ def speed() -> dict[str, Table]:
 def costs() -> dict[str, Table]:
     """The other tables of docs/performance.md."""
     security, keys = of("security", "on / off"), of("table-keys", "tables")
-    faults = {
+    kinds = {
         "kill": "`kill -9` of a node",
         "silent": "a machine goes silent",
         "silent-quorum": "it also ran ZooKeeper's leader",
@@ -106,7 +106,7 @@ def costs() -> dict[str, Table]:
             ("longest wait in seconds", "writer", "reader", "transaction"),
             *(
                 variants(title, of("failover", fault), "s, {}", "C++ writer", "reader of a group", "transaction")
-                for fault, title in faults.items()
+                for fault, title in kinds.items()
             ),
             variants(
                 "a planned stop of a node",
@@ -317,6 +317,8 @@ def details() -> dict[str, Table]:
                 "seconds to search 1,000 partitions by time",
                 by_loops(replay, "s of a search by time, 1000 partitions, {} loops"),
             ),
+            ("seconds that a stalled GET adds", faults("s that a stalled GET adds")),
+            ("MB/s through a slow link: compressed ÷ plain", faults("MB/s through a slow link: compressed / plain")),
             ("MB/s of a backlog, until its flush ends", by_loops(drain, "MB/s until a flush ends, {} loops")),
             ("the same in 512 MiB", by_loops(drain, "MB/s until a flush ends, {} loops, 512 MiB")),
         ),
@@ -347,6 +349,10 @@ def details() -> dict[str, Table]:
                 followers("ms until the last follower has an event, p50"),
             ),
             ("KB of server memory for each follower", followers("KB of server memory per follower")),
+            (
+                "KB that `read --last 10` fetches, events of 100 / 410 B",
+                Text("{} / {}", *(of("jobs", "commands")(f"KB, read --last 10, {size} B") for size in (100, 410))),
+            ),
             ("seconds in which a Flink job replays 1,000 scales", of("flink")("seconds to replay 1,000 epochs")),
             ("events/s of Flink's exactly-once copy", of("flink")("events copied a second, Millrace")),
             (
@@ -371,6 +377,24 @@ def details() -> dict[str, Table]:
                     ("p50 of a lone event", "lone", "p50 in us"),
                     ("p99 of a lone event", "lone", "p99 in us"),
                 )
+            ),
+        ),
+        "cluster-faults": listing(
+            (
+                "seconds to take over 256 MiB of a dead node's logs",
+                of("cluster", "takeover")("s until these logs serve again, built-in"),
+            ),
+            (
+                "seconds that a writer waits after `kill -9` of the leader",
+                of("failover", "kill-leader")("s, C++ writer"),
+            ),
+            (
+                "seconds that a queue's workers wait after `kill -9`",
+                of("queues", "failover")("s of the workers' pause after kill -9"),
+            ),
+            (
+                "events/s in a minute without ZooKeeper ÷ the usual",
+                of("outage", "zookeeper")("e/s without it, of the usual"),
             ),
         ),
         "failover-pravega": Table(

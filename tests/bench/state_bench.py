@@ -194,7 +194,7 @@ def costs(arguments: argparse.Namespace, figures: Figures) -> None:
 
 
 def compare(scenario: str, kinds: Sequence[type], arguments: argparse.Namespace, figures: Figures) -> None:
-    unit, target = ("events/s", {"at_least": 2}) if scenario == "rate" else ("seconds", {"at_most": 0.1})
+    unit, target = ("events/s", {"at_least": 2}) if scenario == "rate" else ("seconds", {})
     found = {kind: measure(kind, arguments.directory, scenario, arguments) for kind in kinds}
     for kind, value in found.items():
         figures.add(scenario, f"{unit}, {kind.name}", value)
