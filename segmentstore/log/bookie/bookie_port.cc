@@ -20,9 +20,9 @@ namespace {
 using bookkeeper::kFrameLengthBytes;
 using bookkeeper::Operation;
 
-// A larger frame is read into memory of its own.
-constexpr std::size_t kReceiveBytes = 16 * 1024;
-// The memory of a request besides its entry: coroutines, the journal's record, a short response.
+// One receive takes several entries of the usual 16 KB. A larger frame is read into memory of its own.
+constexpr std::size_t kReceiveBytes = 64 * 1024;
+// The memory of a request besides its entry: callbacks, the journal's record, a short response.
 constexpr std::size_t kRequestBytes = 4 * 1024;
 // One connection may take this part of the budget.
 constexpr std::size_t kPeerPart = 4;
@@ -342,11 +342,7 @@ void BookiePort::answer(const PeerPtr& peer, bookkeeper::Request request, Grant 
             return respond(Found{Status::kBadRequest});
         }
         const auto kind = request.recovery ? LedgerStore::Add::kRecovery : LedgerStore::Add::kOrdinary;
-        auto add = [id = request.ledger, entry = request.entry, kind,
-                    encoded = std::vector{std::move(request.body)}](LedgerStore& store) mutable -> Task<Found> {
-            co_return Found{co_await store.add(id, entry, std::move(encoded), kind)};
-        };
-        peer->loop.store.call(std::move(add), std::move(respond));
+        peer->loop.store.add(request.ledger, request.entry, {std::move(request.body)}, kind, std::move(respond));
     } else if (request.operation == Operation::kReadEntry) {
         const auto fence = request.fence ? ledger::Fence::kYes : ledger::Fence::kNo;
         const auto read = [id = request.ledger, entry = request.entry, fence](LedgerStore& store) {

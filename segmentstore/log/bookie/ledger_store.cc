@@ -1,14 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Opening, adds, fences, reads and removals. ledger_upkeep.cc has the background work.
+// Opening, fences, reads and removals. ledger_adds.cc has the adds, and ledger_upkeep.cc the background work.
 #include "segmentstore/log/bookie/ledger_store.h"
 
 #include <algorithm>
 #include <utility>
 
-#include "common/base/binary.h"
-#include "common/base/crc32c.h"
-#include "common/base/crc32c_pieces.h"
 #include "common/base/text.h"
 #include "common/runtime/mutant.h"
 #include "common/telemetry/log.h"
@@ -29,39 +26,6 @@ std::uint64_t file_bytes_for(const BookieOptions& options) {
     if (options.quota_bytes == 0) return options.file_bytes;
     return std::min<std::uint64_t>(options.file_bytes,
                                    std::max<std::uint64_t>(kSmallFileBytes, align_down(options.quota_bytes / 8)));
-}
-
-std::size_t total_bytes(const std::vector<Bytes>& pieces) {
-    std::size_t bytes = 0;
-    for (const Bytes& piece : pieces) bytes += piece.size();
-    return bytes;
-}
-
-// The journal's checksum covers the same bytes as the entry's digest, and the digest itself. A CRC is linear, so one
-// follows from the other, and the journal's loop need not read a large payload.
-std::uint32_t checksum_of_entry(const std::vector<Bytes>& encoded) {
-    constexpr std::size_t kWorthDeriving = 2048;
-    constexpr std::size_t kDigestAt = bookkeeper::kEntryHeaderBytes - sizeof(std::uint32_t);
-    const std::size_t payload = total_bytes(encoded) - bookkeeper::kEntryHeaderBytes;
-    if (payload < kWorthDeriving) return crc32c_of_pieces(encoded);
-    const ByteView header = encoded.front().view().first(bookkeeper::kEntryHeaderBytes);
-    return crc32c_combine(crc32c(header) ^ crc32c(header.first(kDigestAt)),
-                          BigEndianReader{header.subspan(kDigestAt)}.u32(), static_cast<std::uint32_t>(payload));
-}
-
-std::optional<ledger::LedgerHeader> header_in(const std::vector<Bytes>& encoded) {
-    if (total_bytes(encoded) != bookkeeper::kEntryHeaderBytes + ledger::LedgerHeader::kBytes) return std::nullopt;
-    ByteBuffer whole;
-    for (const Bytes& piece : encoded) whole.append(piece);
-    auto header = ledger::decode_header(whole.view().subspan(bookkeeper::kEntryHeaderBytes));
-    if (!header) return std::nullopt;
-    return std::move(*header);
-}
-
-// The protocol has no room for a cause, so the log gets it.
-Status refuse(Status status, LedgerId id, const std::string& why) {
-    MR_LOG_WARN("bookie refused a request", {"ledger", id.number()}, {"status", to_string(status)}, {"reason", why});
-    return status;
 }
 
 Task<Result<void>> until_durable(Result<log::PendingPtr> queued) {
@@ -124,6 +88,7 @@ Task<Result<void>> LedgerStore::open() {
     MR_CO_TRY_VOID(co_await load_ledgers());
     co_await check_disk();
     if (!failure_.empty()) co_return Error{ErrorCode::kIo, failure_};
+    upkeep_.spawn(runtime_.executor, [this] { return finish_writes(); });
     start_upkeep();
     co_return ok();
 }
@@ -131,6 +96,7 @@ Task<Result<void>> LedgerStore::open() {
 Task<void> LedgerStore::close() {
     stopping_ = true;
     stop_.notify_all();
+    write_queued_.notify_all();
     co_await upkeep_.close();
     co_await journal_->close();
 }
@@ -213,87 +179,9 @@ Result<LedgerStore::LedgerPtr> LedgerStore::find_or_create(LedgerId id, bool by_
     return ledger;
 }
 
-Task<Status> LedgerStore::add(LedgerId id, EntryId entry, std::vector<Bytes> encoded, Add kind) {
-    const std::size_t bytes = total_bytes(encoded);
-    const auto name = encoded.empty() ? std::nullopt : name_of_entry(encoded.front());
-    if (!name || name->ledger != id || name->id != entry || id.number() < 0 || entry.number() < 0)
-        co_return refuse(Status::kBadRequest, id, "the ids of the request are negative or not those of its entry");
-    if (bytes > journal_->entry_bytes_max()) {
-        co_return refuse(Status::kBadRequest, id,
-                         "an entry of " + std::to_string(bytes) + " bytes: the limit is " +
-                             std::to_string(journal_->entry_bytes_max()));
-    }
-    const auto header = entry == ledger::kHeaderEntry ? header_in(encoded) : std::nullopt;
-    // If two names lead to this bookie, its one copy must not count as two.
-    if (header && header->member != options_.id && kind == Add::kOrdinary)
-        co_return refuse(Status::kUnauthorized, id,
-                         "the header is for bookie " + header->member + ", not " + options_.id);
-    LedgerPtr ledger = find(id);
-    while (ledger && (ledger->removing || ledger->adding.contains(entry))) {
-        co_await ledger->changed.wait();
-        ledger = find(id);
-    }
-    if (const Status admitted = admit(ledger.get(), entry, kind); admitted != Status::kOk) co_return admitted;
-    if (ledger && !ledger->unreadable.contains(entry)) {
-        if (const Place* place = ledger->place_of(entry)) co_return compare(*ledger, *place, encoded, kind);
-    }
-    // An owner frees space by moving to a new ledger and removing the old one, so a full bookie still takes headers.
-    const bool urgent = kind == Add::kRecovery || (entry < ledger::kFirstEntry && bytes <= log::kBlockBytes);
-    if (!urgent && is_full()) {
-        metrics_.refused_adds.add();
-        co_return Status::kReadOnly;
-    }
-    Result<LedgerPtr> found = find_or_create(id, kind == Add::kOrdinary);
-    if (!found) co_return refuse(Status::kReadOnly, id, found.error().detail());
-    ledger = std::move(*found);
-    if (header && !ledger->state.owner) {
-        ledger->state.owner = {header->cluster, header->log, header->epoch};
-        ++changes_;
-    }
-
-    const Writer writer{*ledger};
-    ledger->adding.emplace(entry, Adding{++last_ticket_, ledger->lane->entries.next().number()});
-    const Result<void> written =
-        co_await write_entry(ledger, *name, std::move(encoded), urgent && reserve_takes(bytes));
-    ledger->adding.erase(entry);
-    if (written) co_return Status::kOk;
-    if (!written.error().is(ErrorCode::kNoSpace)) co_return refuse(Status::kIo, id, written.error().detail());
-    metrics_.refused_adds.add();
-    co_return Status::kReadOnly;
-}
-
-Status LedgerStore::admit(Ledger* ledger, EntryId entry, Add kind) const {
-    if (!failure_.empty()) return Status::kIo;
-    if (kind == Add::kRecovery) return Status::kOk;
-    if (ledger != nullptr && ledger->state.fenced) return Status::kFenced;
-    if (ledger != nullptr && is_unsure(*ledger)) return Status::kIo;
-    if (read_only_) return Status::kReadOnly;
-    // Without the header, the ledger may have been fenced and removed, or the disk replaced.
-    const bool begun = ledger != nullptr && (ledger->place_of(ledger::kHeaderEntry) != nullptr ||
-                                             ledger->adding.contains(ledger::kHeaderEntry));
-    if (begun || entry == ledger::kHeaderEntry) return Status::kOk;
-    // Entry 1 follows the header at once, so the header may just have been refused. That is no fence.
-    return entry == ledger::kMarkEntry ? Status::kIo : Status::kFenced;
-}
-
-// Answers an add of an entry that is already durable. The first version stays.
-Status LedgerStore::compare(Ledger& ledger, const Place& place, const std::vector<Bytes>& encoded, Add kind) const {
-    // BookKeeper's recovery writes the same payload with another header.
-    if (kind == Add::kRecovery) return Status::kOk;
-    const log::EntryLocation& held = ledger.lane->entries.at(log::Index{place.index});
-    if (held.bytes == total_bytes(encoded) && held.crc == checksum_of_entry(encoded)) return Status::kOk;
-    return refuse(Status::kBadRequest, ledger.state.id, "entry " + to_string(place.id) + " exists with other bytes");
-}
-
-Task<Result<void>> LedgerStore::write_entry(LedgerPtr ledger, EntryName name, std::vector<Bytes> encoded, bool urgent) {
-    if (ledger->stored != ledger->state) MR_CO_TRY_VOID(co_await store_state(ledger));
-    const std::uint32_t crc = checksum_of_entry(encoded);
-    MR_CO_TRY(const log::PendingPtr pending, journal_->append(*ledger->lane, std::move(encoded), urgent, crc));
-    MR_CO_TRY(const log::Index index, co_await pending->done.wait());
-    put(*ledger, {name.id, index.number()});
-    ledger->unreadable.erase(name.id);
-    ledger->last_confirmed = std::max(ledger->last_confirmed, name.last_confirmed);
-    co_return ok();
+Status LedgerStore::refuse(Status status, LedgerId id, const std::string& why) {
+    MR_LOG_WARN("bookie refused a request", {"ledger", id.number()}, {"status", to_string(status)}, {"reason", why});
+    return status;
 }
 
 // A later copy of an entry replaces the earlier one.
@@ -310,7 +198,7 @@ void LedgerStore::put(Ledger& ledger, Place place) {
     }
 }
 
-// Makes the ledger's state and first_needed durable. The caller is a Writer.
+// Makes the ledger's state and first_needed durable. The caller is a Writer, or adds an entry.
 Task<Result<void>> LedgerStore::store_state(LedgerPtr ledger) {
     log::LogSlot& lane = *ledger->lane;
     while (ledger->stored != ledger->state || lane.entries.first().number() < ledger->first_needed) {
@@ -446,7 +334,7 @@ Task<Result<void>> LedgerStore::remove(LedgerId id) {
     }
     if (!ledger) co_return ok();
     ledger->removing = true;
-    while (ledger->writers > 0) co_await ledger->changed.wait();
+    while (ledger->writers > 0 || !ledger->adding.empty()) co_await ledger->changed.wait();
     Result<void> cleared = co_await clear(*ledger->lane);
     ledger->changed.notify_all();
     if (!cleared) {

@@ -21,10 +21,12 @@
 #include "segmentstore/log/bookie/bookie_metrics.h"
 #include "segmentstore/log/bookie/ledger_state.h"
 #include "segmentstore/log/bookie_protocol/messages.h"
+#include "segmentstore/log/durable_log.h"
 
 namespace millrace::log {
 class JournalImpl;
 struct LogSlot;
+struct Pending;
 struct SealedFile;
 }  // namespace millrace::log
 
@@ -46,7 +48,9 @@ public:
 
     enum class Add : std::uint8_t { kOrdinary, kRecovery };
     // The first piece of `encoded` holds at least the entry's header. The caller has checked the digest.
-    Task<Status> add(LedgerId id, EntryId entry, std::vector<Bytes> encoded, Add kind);
+    // `done` runs later, never inside this call.
+    using Added = UniqueFunction<void(Status)>;
+    void add(LedgerId id, EntryId entry, std::vector<Bytes> encoded, Add kind, Added done);
 
     struct Found {
         Status status = Status::kOk;
@@ -107,7 +111,7 @@ private:
         EntryId last_confirmed = ledger::kNoEntry;
         Bytes announcement;
 
-        std::size_t writers = 0;  // calls that may still write to the lane; removal waits for them
+        std::size_t writers = 0;  // other calls that may still write to the lane; removal waits for both kinds
         bool removing = false;    // stays set once the ledger is gone
         Signal changed;
 
@@ -127,19 +131,32 @@ private:
     private:
         Ledger& ledger_;
     };
+    // An entry that the store has accepted.
+    struct Write {
+        LedgerPtr ledger;
+        EntryName name;
+        Added done;
+        std::shared_ptr<log::Pending> pending{};
+    };
     struct Replayed {
         std::uint64_t index = 0;
         EntryName name;
     };
 
+    // ledger_adds.cc
+    Status admit(Ledger* ledger, EntryId entry, Add kind) const;
+    Status compare(Ledger& ledger, const Place& place, const std::vector<Bytes>& encoded, Add kind) const;
+    void write_entry(Write write, std::vector<Bytes> encoded, bool urgent);
+    Task<void> finish_writes();
+    void finish(Write write, const Result<log::Index>& index);
+
     // ledger_store.cc
+    // The protocol has no room for a cause, so the log gets it.
+    static Status refuse(Status status, LedgerId id, const std::string& why);
     Task<Result<void>> load_ledgers();
     void load_entries(Ledger& ledger);
     LedgerPtr find(LedgerId id) const;
     Result<LedgerPtr> find_or_create(LedgerId id, bool by_its_writer);
-    Status admit(Ledger* ledger, EntryId entry, Add kind) const;
-    Status compare(Ledger& ledger, const Place& place, const std::vector<Bytes>& encoded, Add kind) const;
-    Task<Result<void>> write_entry(LedgerPtr ledger, EntryName name, std::vector<Bytes> encoded, bool urgent);
     void put(Ledger& ledger, Place place);
     Task<Status> fence(LedgerId id);
     Task<void> wait_for_adds(LedgerPtr ledger);
@@ -182,6 +199,8 @@ private:
     std::set<std::uint32_t> free_lanes_;
     std::uint32_t next_lane_ = 1;
     std::set<std::uint32_t> pinning_lanes_;
+    std::deque<Write> writes_;  // in the order of the journal
+    Signal write_queued_;
     std::uint64_t last_ticket_ = 0;
     std::uint64_t changes_ = 0;
     bool had_damage_ = false;  // saves status() a look at every ledger

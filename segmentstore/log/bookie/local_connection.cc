@@ -19,21 +19,22 @@ public:
     bool is_open() const override { return !over_ && !store_.stopped(); }
     void close() override { end("it was closed"); }
 
-    Task<Result<void>> add(LedgerId id, EntryId entry, std::vector<Bytes> encoded) override {
-        const auto self = shared_from_this();
-        Work work = [id, entry, encoded = std::move(encoded)](LedgerStore& store) mutable -> Task<Found> {
-            co_return Found{co_await store.add(id, entry, std::move(encoded), LedgerStore::Add::kOrdinary)};
-        };
-        const std::optional<Found> found = co_await call(std::move(work));
-        if (!found) co_return over().with_unknown_fate();
-        if (found->status == Status::kOk) co_return ok();
-        co_return ledger::refusal(bookie_, {bookkeeper::Operation::kAddEntry, 0, found->status, id, entry, {}});
+    void begin_add(LedgerId id, EntryId entry, std::vector<Bytes> encoded, Added done) override {
+        Done answer = watched([this, id, entry, done = std::move(done)](std::optional<Found> found) mutable {
+            if (!found) return done(over().with_unknown_fate());
+            if (found->status == Status::kOk) return done(ok());
+            done(ledger::refusal(bookie_, {bookkeeper::Operation::kAddEntry, 0, found->status, id, entry, {}}));
+        });
+        if (answer) store_.add(id, entry, std::move(encoded), LedgerStore::Add::kOrdinary, std::move(answer));
     }
 
     Task<Result<ledger::Entry>> read(LedgerId id, EntryId entry, ledger::Fence fence) override {
         const auto self = shared_from_this();
-        Work work = [id, entry, fence](LedgerStore& store) { return store.read(id, entry, fence); };
-        const std::optional<Found> found = co_await call(std::move(work));
+        OneShot<std::optional<Found>> done;
+        if (Done answer = watched([&done](std::optional<Found> found) { done.set(std::move(found)); }))
+            store_.call([id, entry, fence](LedgerStore& store) { return store.read(id, entry, fence); },
+                        std::move(answer));
+        const std::optional<Found> found = co_await done.wait();
         if (!found) co_return over();
         if (found->status == Status::kOk) co_return bookkeeper::decode_entry(found->entry);
         co_return ledger::refusal(bookie_, {bookkeeper::Operation::kReadEntry, 0, found->status, id, entry, {}});
@@ -41,24 +42,30 @@ public:
 
 private:
     using Found = LedgerStore::Found;
-    using Work = StoreCalls::Work;
+    using Done = StoreCalls::Done;
     struct Call {
         MonotonicTime began;
-        OneShot<std::optional<Found>> answer;  // empty: the connection is over
+        Done done;  // gets nothing if the connection is over
     };
 
-    // The work may outlast this call.
-    Task<std::optional<Found>> call(Work work) {
-        if (over_) co_return std::nullopt;
-        const std::uint64_t number = ++last_call_;
-        Call call{runtime_.clock.now(), {}};
-        calls_.emplace(number, &call);
-        if (!watch_) watch_until(call.began + ledger::kAnswerLimit, 0);
-        store_.call(std::move(work), [self = shared_from_this(), number](std::optional<Found> found) {
+    // Returns what the store must call, or nothing if the connection is over. `done` may run before the store's answer.
+    Done watched(Done done) {
+        if (over_) {
+            fail(std::move(done));
+            return nullptr;
+        }
+        const MonotonicTime now = runtime_.clock.now();
+        calls_.emplace_hint(calls_.end(), ++last_call_, Call{now, std::move(done)});
+        if (!watch_) watch_until(now + ledger::kAnswerLimit, 0);
+        return [self = shared_from_this(), number = last_call_](std::optional<Found> found) {
             if (!found) return self->end("the bookie has stopped");
-            if (auto waiting = self->calls_.extract(number)) waiting.mapped()->answer.set(std::move(found));
-        });
-        co_return co_await call.answer.wait();
+            if (auto waiting = self->calls_.extract(number)) waiting.mapped().done(std::move(found));
+        };
+    }
+
+    // The caller may be in the middle of a change, so it learns of the failure later.
+    void fail(Done done) {
+        post(runtime_.executor, [self = shared_from_this(), done = std::move(done)]() mutable { done(std::nullopt); });
     }
 
     // One timer watches the oldest call. An overdue call gets a second look, since the whole process may have been
@@ -73,8 +80,8 @@ private:
         constexpr std::chrono::milliseconds kSecondLook{200};
         watch_.reset();
         if (calls_.empty()) return;
-        const auto [number, oldest] = *calls_.begin();
-        const MonotonicTime now = runtime_.clock.now(), limit = oldest->began + ledger::kAnswerLimit;
+        const auto& [number, oldest] = *calls_.begin();
+        const MonotonicTime now = runtime_.clock.now(), limit = oldest.began + ledger::kAnswerLimit;
         if (number == overdue) {
             end("its disk has not answered for " + std::to_string(ledger::kAnswerLimit.count()) + " s");
         } else if (now >= limit) {
@@ -88,7 +95,7 @@ private:
         if (over_) return;
         over_ = std::move(reason);
         if (watch_) runtime_.clock.cancel(*watch_);
-        for (const auto& [number, call] : std::exchange(calls_, {})) call->answer.set(std::nullopt);
+        for (auto& [number, call] : std::exchange(calls_, {})) fail(std::move(call.done));
     }
 
     Error over() const {
@@ -100,7 +107,7 @@ private:
     StoreCalls store_;
     std::optional<std::string> over_;  // why the connection ended
     std::uint64_t last_call_ = 0;
-    std::map<std::uint64_t, Call*> calls_;  // oldest first; each lives in its coroutine
+    std::map<std::uint64_t, Call> calls_;  // oldest first
     std::optional<Clock::TimerId> watch_;
 };
 

@@ -31,7 +31,8 @@ struct SharedStore {
     Gate calls{};  // belongs to the journal's loop
 };
 
-// Carries the calls of one loop to the store, where they begin in order. Thread rule: the caller's loop.
+// Carries the calls of one loop to the store. Adds begin there in order, and before later calls.
+// Thread rule: the caller's loop.
 class StoreCalls {
 public:
     using Found = LedgerStore::Found;
@@ -49,23 +50,37 @@ public:
 
     // `work` runs on the journal's loop. `done` runs, and is destroyed, on the caller's; after a stop maybe at once.
     void call(Work work, Done done) {
-        if (!there_) return begin(*shared_, std::move(work), std::move(done));
-        Done answer = [back = *back_, done = std::move(done)](std::optional<Found> found) mutable {
-            back.send([done = std::move(done), found = std::move(found)]() mutable { done(std::move(found)); });
-        };
-        there_->send([shared = shared_, work = std::move(work), answer = std::move(answer)]() mutable {
-            begin(*shared, std::move(work), std::move(answer));
+        cross(std::move(done), [work = std::move(work)](SharedStore& shared, Done answer) mutable {
+            shared.calls.spawn(shared.loop.runtime.executor,
+                               [&shared, work = std::move(work), answer = std::move(answer)]() mutable -> Task<void> {
+                                   Found found = co_await work(shared.store);
+                                   answer(shared.stopped ? std::nullopt : std::optional{std::move(found)});
+                               });
         });
     }
 
+    // An add needs no coroutine, so it can begin before a call() that preceded it.
+    void add(LedgerId id, EntryId entry, std::vector<Bytes> encoded, LedgerStore::Add kind, Done done) {
+        cross(std::move(done),
+              [id, entry, encoded = std::move(encoded), kind](SharedStore& shared, Done answer) mutable {
+                  auto added = [&shared, pass = shared.calls.enter().value(),
+                                answer = std::move(answer)](Status status) mutable {
+                      answer(shared.stopped ? std::nullopt : std::optional{Found{status}});
+                  };
+                  shared.store.add(id, entry, std::move(encoded), kind, std::move(added));
+              });
+    }
+
 private:
-    static void begin(SharedStore& shared, Work work, Done done) {
-        if (shared.stopped) return done(std::nullopt);
-        shared.calls.spawn(shared.loop.runtime.executor,
-                           [&shared, work = std::move(work), done = std::move(done)]() mutable -> Task<void> {
-                               Found found = co_await work(shared.store);
-                               done(shared.stopped ? std::nullopt : std::optional{std::move(found)});
-                           });
+    template <class F>
+    void cross(Done done, F begin) {
+        if (!there_) return stopped() ? done(std::nullopt) : begin(*shared_, std::move(done));
+        Done answer = [back = *back_, done = std::move(done)](std::optional<Found> found) mutable {
+            back.send([done = std::move(done), found = std::move(found)]() mutable { done(std::move(found)); });
+        };
+        there_->send([shared = shared_, begin = std::move(begin), answer = std::move(answer)]() mutable {
+            shared->stopped ? answer(std::nullopt) : begin(*shared, std::move(answer));
+        });
     }
 
     const std::shared_ptr<SharedStore> shared_;

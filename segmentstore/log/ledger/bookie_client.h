@@ -15,6 +15,7 @@
 #include "common/runtime/deadline.h"
 #include "common/runtime/gate.h"
 #include "common/runtime/runtime.h"
+#include "common/runtime/signal.h"
 #include "common/runtime/task.h"
 #include "segmentstore/log/bookie_protocol/entry.h"
 #include "segmentstore/log/ledger/ids.h"
@@ -44,10 +45,17 @@ public:
     virtual const BookieId& bookie() const = 0;
     virtual bool is_open() const = 0;
 
-    // Completes when the bookie has the entry on disk. `encoded` is shared until then. Calls overlap.
+    // Calls `done` when the bookie has the entry on disk, and never inside this call or close(). `encoded` is shared
+    // until then. Calls overlap. Every entry goes to three bookies, so a coroutine for each would be a large cost.
     // Errors: kFenced [not applied], kNoSpace (the bookie takes no new entries) [not applied], kPermissionDenied
     // (another cluster's ledger), kIo [unknown], kUnavailable [unknown; the connection is over].
-    virtual Task<Result<void>> add(LedgerId ledger, EntryId entry, std::vector<Bytes> encoded) = 0;
+    using Added = UniqueFunction<void(Result<void>)>;
+    virtual void begin_add(LedgerId ledger, EntryId entry, std::vector<Bytes> encoded, Added done) = 0;
+    Task<Result<void>> add(LedgerId ledger, EntryId entry, std::vector<Bytes> encoded) {
+        OneShot<Result<void>> added;
+        begin_add(ledger, entry, std::move(encoded), [&added](Result<void> result) { added.set(std::move(result)); });
+        co_return co_await added.wait();
+    }
 
     // kNoEntry asks for the last entry that this bookie has. The digest has been checked.
     // Errors: kNotFound (it has no such entry, or nothing of the ledger), kCorrupt, kPermissionDenied, kIo (it does not

@@ -55,19 +55,26 @@ public:
     const BookieId& bookie() const override { return bookie_; }
     bool is_open() const override { return !over_; }
 
-    Task<Result<void>> add(LedgerId ledger, EntryId entry, std::vector<Bytes> encoded) override;
+    void begin_add(LedgerId ledger, EntryId entry, std::vector<Bytes> encoded, Added done) override;
     Task<Result<Entry>> read(LedgerId ledger, EntryId entry, Fence fence) override;
     void close() override { end("it was closed"); }
 
 private:
+    using Answered = UniqueFunction<void(Result<Response>)>;
     struct Call {
-        Operation operation;
-        MonotonicTime sent;
-        OneShot<std::optional<Response>> response;  // empty: the connection is over
+        Request request;
+        std::vector<Bytes> body;
+        Answered done;
+        Gate::Pass pass{};
+        MonotonicTime first_sent{};
+        MonotonicTime sent{};
+        Backoff backoff = kBusyBackoff;
     };
 
-    Task<Result<Response>> call(Request request, std::vector<Bytes> body);
-    Task<std::optional<Response>> call_once(const Request& request, const std::vector<Bytes>& body);
+    void begin(Call call);
+    void send(Call call);
+    void send_again(Call call);
+    void fail(Call call);
     void end(std::string reason);
     Error over() const;
 
@@ -93,7 +100,7 @@ private:
     std::optional<std::string> over_;  // why the connection ended
 
     std::uint64_t last_transaction_ = 0;
-    std::map<std::uint64_t, Call*> calls_;  // oldest first; each lives in its coroutine
+    std::map<std::uint64_t, Call> calls_;  // oldest first
     std::optional<Clock::TimerId> watch_;
     bool stood_still_ = false;  // the process was paused since the last response
 
@@ -107,17 +114,16 @@ private:
     std::size_t end_ = 0;
 };
 
-Task<Result<void>> StreamConnection::add(LedgerId ledger, EntryId entry, std::vector<Bytes> encoded) {
-    const auto self = shared_from_this();
+void StreamConnection::begin_add(LedgerId ledger, EntryId entry, std::vector<Bytes> encoded, Added done) {
     Request request;
     request.operation = Operation::kAddEntry;
     request.ledger = ledger;
     request.entry = entry;
     request.master_key = key_;
-    auto response = co_await call(std::move(request), std::move(encoded));
-    if (!response) co_return std::move(response).error().with_unknown_fate();
-    if (response->status != Status::kOk) co_return refusal(bookie_, *response);
-    co_return ok();
+    begin({std::move(request), std::move(encoded), [this, done = std::move(done)](Result<Response> response) mutable {
+               if (!response) return done(std::move(response).error().with_unknown_fate());
+               done(response->status == Status::kOk ? ok() : refusal(bookie_, *response));
+           }});
 }
 
 Task<Result<Entry>> StreamConnection::read(LedgerId ledger, EntryId entry, Fence fence) {
@@ -127,7 +133,9 @@ Task<Result<Entry>> StreamConnection::read(LedgerId ledger, EntryId entry, Fence
     request.entry = entry;
     request.fence = fence == Fence::kYes;
     if (request.fence || ledger == kNameLedger) request.master_key = key_;
-    MR_CO_TRY(const Response response, co_await call(std::move(request), {}));
+    OneShot<Result<Response>> answer;
+    begin({std::move(request), {}, [&answer](Result<Response> response) { answer.set(std::move(response)); }});
+    MR_CO_TRY(const Response response, co_await answer.wait());
     if (response.status != Status::kOk) co_return refusal(bookie_, response);
     auto found = bookkeeper::decode_entry(response.body);
     if (!found) co_return std::move(found).error().while_doing("bookie " + bookie_);
@@ -139,40 +147,45 @@ Task<Result<Entry>> StreamConnection::read(LedgerId ledger, EntryId entry, Fence
     co_return found;
 }
 
-// Repeats the request for as long as the bookie is too busy.
-Task<Result<Response>> StreamConnection::call(Request request, std::vector<Bytes> body) {
-    if (over_) co_return over();
-    const auto pass = gate_.enter();
-    if (!pass) co_return over();
-    const MonotonicTime first = runtime_.clock.now();
-    for (Backoff backoff = kBusyBackoff;;) {
-        std::optional<Response> response = co_await call_once(request, body);
-        if (!response) co_return over();
-        if (response->status != Status::kTooManyRequests) co_return std::move(*response);
-        MR_PROBE("ledger.bookie_too_busy");
-        if (runtime_.clock.now() - first >= kAnswerLimit) {
-            end("the bookie has been too busy for " + std::to_string(kAnswerLimit.count()) + " s");
-        }
-        if (!over_) co_await sleep_for(runtime_.clock, backoff.next());
-        if (over_) co_return over();
-    }
+void StreamConnection::begin(Call call) {
+    Result<Gate::Pass> pass = over_ ? over() : gate_.enter();
+    if (!pass) return fail(std::move(call));
+    call.pass = std::move(*pass);
+    call.first_sent = call.sent = runtime_.clock.now();
+    send(std::move(call));
 }
 
-Task<std::optional<Response>> StreamConnection::call_once(const Request& request, const std::vector<Bytes>& body) {
-    Request numbered = request;
-    numbered.transaction = ++last_transaction_;
+void StreamConnection::send(Call call) {
+    call.request.transaction = ++last_transaction_;
     std::size_t body_bytes = 0;
-    for (const Bytes& piece : body) body_bytes += piece.size();
-
-    Call call{numbered.operation, runtime_.clock.now(), {}};
-    calls_.emplace(numbered.transaction, &call);
-    if (!watch_) watch();
-    out_.emplace_back(encode_head(numbered, body_bytes));
-    for (const Bytes& piece : body) {
+    for (const Bytes& piece : call.body) body_bytes += piece.size();
+    out_.emplace_back(encode_head(call.request, body_bytes));
+    for (const Bytes& piece : call.body) {
         if (!piece.empty()) out_.push_back(piece);
     }
+    calls_.emplace_hint(calls_.end(), last_transaction_, std::move(call));
+    if (!watch_) watch();
     flush_soon();
-    co_return co_await call.response.wait();
+}
+
+// Repeats a request for which the bookie was too busy.
+void StreamConnection::send_again(Call call) {
+    MR_PROBE("ledger.bookie_too_busy");
+    const MonotonicTime now = runtime_.clock.now();
+    if (now - call.first_sent >= kAnswerLimit) {
+        end("the bookie has been too busy for " + std::to_string(kAnswerLimit.count()) + " s");
+        return fail(std::move(call));
+    }
+    const MonotonicTime when = now + call.backoff.next();
+    runtime_.clock.schedule(when, runtime_.executor, [self = shared_from_this(), call = std::move(call)]() mutable {
+        call.sent = self->runtime_.clock.now();
+        self->over_ ? self->fail(std::move(call)) : self->send(std::move(call));
+    });
+}
+
+// The caller may be in the middle of a change, so it learns of the failure later.
+void StreamConnection::fail(Call call) {
+    post(runtime_.executor, [self = shared_from_this(), call = std::move(call)]() mutable { call.done(self->over()); });
 }
 
 void StreamConnection::end(std::string reason) {
@@ -180,7 +193,7 @@ void StreamConnection::end(std::string reason) {
     over_ = std::move(reason);
     if (watch_) runtime_.clock.cancel(*watch_);
     stream_->close();
-    for (const auto& [transaction, call] : std::exchange(calls_, {})) call->response.set(std::nullopt);
+    for (auto& [transaction, call] : std::exchange(calls_, {})) fail(std::move(call));
     if (!writing_) out_.clear();
 }
 
@@ -307,18 +320,18 @@ bool StreamConnection::take(const Bytes& frame) {
         return false;
     }
     const auto found = calls_.find(response->transaction);
-    if (found == calls_.end() || found->second->operation != response->operation) {
+    if (found == calls_.end() || found->second.request.operation != response->operation) {
         end("the bookie answered request " + std::to_string(response->transaction) +
             ", which was not sent or has its answer");
         return false;
     }
-    Call& call = *found->second;
+    Call call = std::move(found->second);
     calls_.erase(found);
     stood_still_ = false;
     if (!response->body.empty() && frame.size() <= kReceiveBytes)
         response->body = Bytes::copy_of(response->body.view());
-    call.response.set(std::move(*response));
-    return true;
+    response->status == Status::kTooManyRequests ? send_again(std::move(call)) : call.done(std::move(response));
+    return !over_;
 }
 
 // One timer, for the oldest request.
@@ -326,7 +339,7 @@ void StreamConnection::watch() {
     watch_.reset();
     if (calls_.empty()) return;
     const MonotonicTime now = runtime_.clock.now();
-    MonotonicTime limit = calls_.begin()->second->sent + kAnswerLimit;
+    MonotonicTime limit = calls_.begin()->second.sent + kAnswerLimit;
     if (now >= limit + kStandstill && !std::exchange(stood_still_, true)) {
         // This process was paused. Allow time to read an answer that may already have arrived.
         limit = now + kStandstill;

@@ -19,9 +19,9 @@ public:
                 traffic, {.key = key_, .connection = connection, .heard = watch_.runtime_.clock.now()});
         ++traffic->owed;
     }
-    Call(const Call&) = delete;
-    Call& operator=(const Call&) = delete;
+    Call(Call&& other) noexcept : watch_{other.watch_}, key_{std::exchange(other.key_, nullptr)} {}
     ~Call() {
+        if (key_ == nullptr) return;
         const auto traffic = std::ranges::find(watch_.traffic_, key_, &Traffic::key);
         traffic->heard = watch_.runtime_.clock.now();
         if (--traffic->owed == 0) watch_.traffic_.erase(traffic);
@@ -29,7 +29,7 @@ public:
 
 private:
     BookieWatch& watch_;
-    const BookieConnection* const key_;
+    const BookieConnection* key_;
 };
 
 BookieWatch::BookieWatch(Runtime runtime, Bookies& bookies, std::chrono::nanoseconds max_wait, BookieWatch* main)
@@ -60,13 +60,17 @@ Task<Result<ConnectionPtr>> BookieWatch::connect(BookieId bookie) {
     co_return connected;
 }
 
-Task<Result<void>> BookieWatch::add(ConnectionPtr connection, LedgerId ledger, EntryId entry,
-                                    std::vector<Bytes> encoded) {
-    const Call call{*this, connection};
-    const Result<void> added = co_await connection->add(ledger, entry, std::move(encoded));
-    // A bookie of an older version gives no name. It shows only now that it is not the wanted one.
-    if (!added && added.error().is(ErrorCode::kPermissionDenied)) connection->close();
-    co_return added;
+void BookieWatch::begin_add(const ConnectionPtr& connection, LedgerId ledger, EntryId entry, std::vector<Bytes> encoded,
+                            BookieConnection::Added done) {
+    Result<Gate::Pass> pass = gate_.enter();
+    if (!pass) return;
+    auto answered = [pass = std::move(*pass), connection = connection, call = Call{*this, connection},
+                     done = std::move(done)](Result<void> added) mutable {
+        // A bookie of an older version gives no name. It shows only now that it is not the wanted one.
+        if (!added && added.error().is(ErrorCode::kPermissionDenied)) connection->close();
+        done(std::move(added));
+    };
+    connection->begin_add(ledger, entry, std::move(encoded), std::move(answered));
 }
 
 Task<Result<Entry>> BookieWatch::read(ConnectionPtr connection, LedgerId ledger, EntryId entry, Fence fence) {
@@ -93,7 +97,7 @@ void BookieWatch::learn(const BookieId& bookie, UniqueFunction<void(BookieWatch&
 
 void BookieWatch::suspect(const BookieId& bookie, std::string reason) {
     learn(bookie, [bookie, reason = std::move(reason)](BookieWatch& watch, Known& known) {
-        if (!known.suspect) MR_LOG_WARN("bookie in trouble", {"bookie", bookie}, {"reason", reason});
+        if (!known.suspect) MR_LOG_WARN("bookie is suspect", {"bookie", bookie}, {"reason", reason});
         watch.begin_probation(known, known.was_full, reason);
     });
 }

@@ -46,7 +46,9 @@ public:
     // As Bookies::connect(); ends within kAnswerTime.
     Task<Result<ConnectionPtr>> connect(BookieId bookie);
     // Like the connection's methods. A call may outlive its caller, but not this object.
-    Task<Result<void>> add(ConnectionPtr connection, LedgerId ledger, EntryId entry, std::vector<Bytes> encoded);
+    // Once close() has begun, an add is not sent and gets no answer.
+    void begin_add(const ConnectionPtr& connection, LedgerId ledger, EntryId entry, std::vector<Bytes> encoded,
+                   BookieConnection::Added done);
     Task<Result<Entry>> read(ConnectionPtr connection, LedgerId ledger, EntryId entry, Fence fence);
     // kTimedOut: no answer within kAnswerTime.
     Task<Result<Entry>> read_soon(ConnectionPtr connection, LedgerId ledger, EntryId entry);

@@ -232,7 +232,7 @@ std::string LedgerLog::request_to_roll() const {
             return "appends wait, and bookie " + bookie + " is not registered as writable";
     }
     if (context_.watch.can_spread_better(current_->members) && !MR_MUTANT("ledger.crowded_stays_current"))
-        return "its copies can lie in more zones";
+        return "its copies can spread over more zones";
     const bool is_young = context_.runtime.clock.now() - current_since_ < kPinningAge;
     return !is_young && context_.watch.is_pinning(current_->id) ? "a bookie needs the ledger's space" : "";
 }

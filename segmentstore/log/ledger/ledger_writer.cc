@@ -189,33 +189,32 @@ void LedgerWriter::begin_add(std::size_t member, EntryId entry, std::shared_ptr<
     ++m.in_flight;
     auto encoded =
         entry == kHeaderEntry ? encode(entry, kNoEntry, LedgerHeader::kBytes, {m.header}) : at(entry).encoded;
-    watch_.spawn([self = shared_from_this(), member, connection = m.connection, entry, encoded = std::move(encoded),
-                  proof = std::move(proof)]() mutable {
-        return self->add_to(member, std::move(connection), entry, std::move(encoded), std::move(proof));
-    });
+    auto done = [self = shared_from_this(), member, connection = m.connection, entry,
+                 proof = std::move(proof)](const Result<void>& added) {
+        // Ignore answers from an earlier connection. The member gets the entry again after its check.
+        if (!self->stopped_ && self->members_[member].connection == connection)
+            self->answered(member, entry, proof.get(), added);
+    };
+    watch_.begin_add(m.connection, run_.id, entry, std::move(encoded), std::move(done));
 }
 
-Task<void> LedgerWriter::add_to(std::size_t member, ConnectionPtr connection, EntryId entry, std::vector<Bytes> encoded,
-                                std::shared_ptr<Proof> proof) {
-    const Result<void> added = co_await watch_.add(connection, run_.id, entry, std::move(encoded));
+void LedgerWriter::answered(std::size_t member, EntryId entry, Proof* proof, const Result<void>& added) {
     Member& m = members_[member];
-    // Ignore answers from an earlier connection. The member gets the entry again after its check.
-    if (stopped_ || m.connection != connection) co_return;
     --m.in_flight;
-    if (!added) {
-        refused(member, added.error());
-        co_return;
-    }
+    if (!added) return refused(member, added.error());
+    const bool was_confirmed = confirmed(entry);
     if (entry >= first_kept_) at(entry).members |= member_bit(member);
     m.newest = std::max(m.newest, entry);
-    if (proof) proof->members |= member_bit(member);
+    if (proof != nullptr) proof->members |= member_bit(member);
+    // Of the three answers to an ordinary entry, only the one that completes the quorum concerns the log.
+    const bool is_news = !ready_ || proof != nullptr || confirmed(entry) != was_confirmed;
     if (!ready_ && first_kept_ == kHeaderEntry) {
         const std::uint32_t both = at(kHeaderEntry).members & at(kMarkEntry).members;
         ready_ = both == all_ || (MR_MUTANT("ledger.header_on_quorum") && is_quorum(both));
     }
     forget_complete();
     send(member);
-    notify_changed();
+    if (is_news) notify_changed();
 }
 
 void LedgerWriter::refused(std::size_t member, const Error& error) {

@@ -32,7 +32,7 @@ public:
 
     // Called on the executor, not after stop() or retire().
     struct Events {
-        std::function<void()> changed;  // a member confirmed something, or is lost
+        std::function<void()> changed;  // a header, an entry or a proof may be complete, or a member is lost
         std::function<void()> fenced;   // a member refuses entries because the ledger was fenced
         // Whether the log's record still has the owner's epoch. Also true if ZooKeeper is unreachable.
         std::function<Task<bool>()> still_owner;
@@ -113,8 +113,7 @@ private:
 
     void send(std::size_t member);
     void begin_add(std::size_t member, EntryId entry, std::shared_ptr<Proof> proof);
-    Task<void> add_to(std::size_t member, ConnectionPtr connection, EntryId entry, std::vector<Bytes> encoded,
-                      std::shared_ptr<Proof> proof);
+    void answered(std::size_t member, EntryId entry, Proof* proof, const Result<void>& added);
     void refused(std::size_t member, const Error& error);
     void forget_complete();
     void drop_laggards();

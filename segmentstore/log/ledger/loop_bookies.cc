@@ -2,6 +2,7 @@
 #include "segmentstore/log/ledger/loop_bookies.h"
 
 #include <algorithm>
+#include <deque>
 #include <utility>
 
 #include "common/runtime/crossing.h"
@@ -23,34 +24,11 @@ public:
     bool is_open() const override { return trunk_ != nullptr; }
     const BookieConnection* trunk() const { return trunk_.get(); }
 
-    Task<Result<void>> add(LedgerId ledger, EntryId entry, std::vector<Bytes> encoded) override {
-        const auto self = shared_from_this();
-        // On the main thread a crossing is cheap, while the answer on a lane would have to wake another thread.
-        const bool wants_lane = !loop_.loops_.shares_main_thread();
+    void begin_add(LedgerId ledger, EntryId entry, std::vector<Bytes> encoded, Added done) override {
         // The entries of a takeover start no handshakes, which would delay the other takeovers.
-        if (wants_lane && entry.number() > kFirstEntry.number() + static_cast<std::int64_t>(kWindow)) dial();
-        // The route changes only while it is empty, so that no entry overtakes another.
-        const std::uint64_t turn = turns_++;
-        while (turn != next_turn_ || (wants_lane && lane_ && on_trunk_ > 0)) co_await changed_.wait();
-        ++next_turn_;
-        changed_.notify_all();
-        if (!is_open()) co_return over();
-        if (lane_ && on_lane_ == 0 && !lane_->is_open()) std::exchange(lane_, nullptr)->close();
-        const bool takes_lane = lane_ && (wants_lane || on_lane_ > 0);
-        std::size_t& under_way = takes_lane ? on_lane_ : on_trunk_;
-        ++under_way;
-        Result<void> added = ok();
-        if (takes_lane) {
-            MR_PROBE("ledger.entry_takes_lane");
-            ticks_left_ = kLaneTicks;
-            added = co_await lane_->add(ledger, entry, std::move(encoded));
-        } else {
-            added =
-                co_await on(loop_.main_, [&, trunk = trunk_] { return trunk->add(ledger, entry, std::move(encoded)); });
-        }
-        if (--under_way == 0) changed_.notify_all();
-        if (!added && ends_connection(added.error())) close();
-        co_return added;
+        if (wants_lane() && entry.number() > kFirstEntry.number() + static_cast<std::int64_t>(kWindow)) dial();
+        waiting_.push_back({ledger, entry, std::move(encoded), std::move(done)});
+        send_waiting();
     }
 
     Task<Result<Entry>> read(LedgerId ledger, EntryId entry, Fence fence) override {
@@ -74,6 +52,51 @@ public:
     }
 
 private:
+    struct Add {
+        LedgerId ledger;
+        EntryId entry;
+        std::vector<Bytes> encoded;
+        Added done;
+    };
+
+    // On the main thread a crossing is cheap, while the answer on a lane would have to wake another thread.
+    bool wants_lane() const { return !loop_.loops_.shares_main_thread(); }
+
+    // The route changes only while it is empty, so that no entry overtakes another.
+    void send_waiting() {
+        for (; !waiting_.empty(); waiting_.pop_front()) {
+            if (lane_ && on_lane_ == 0 && !lane_->is_open()) std::exchange(lane_, nullptr)->close();
+            const bool takes_lane = lane_ && (wants_lane() || on_lane_ > 0);
+            if (takes_lane && on_trunk_ > 0) return;
+            send(std::move(waiting_.front()), takes_lane);
+        }
+    }
+
+    void send(Add add, bool takes_lane) {
+        if (!is_open())
+            return post(loop_.runtime_.executor,
+                        [done = std::move(add.done), error = over()]() mutable { done(error); });
+        std::size_t& under_way = takes_lane ? on_lane_ : on_trunk_;
+        ++under_way;
+        add.done = [self = shared_from_this(), &under_way, done = std::move(add.done)](Result<void> added) mutable {
+            --under_way;
+            if (!added && ends_connection(added.error())) self->close();
+            self->send_waiting();
+            done(std::move(added));
+        };
+        if (takes_lane) {
+            MR_PROBE("ledger.entry_takes_lane");
+            ticks_left_ = kLaneTicks;
+            return lane_->begin_add(add.ledger, add.entry, std::move(add.encoded), std::move(add.done));
+        }
+        loop_.to_main_.send([trunk = trunk_, back = loop_.from_main_, add = std::move(add)]() mutable {
+            auto answer = [back, done = std::move(add.done)](Result<void> added) mutable {
+                back.send([done = std::move(done), added = std::move(added)]() mutable { done(std::move(added)); });
+            };
+            trunk->begin_add(add.ledger, add.entry, std::move(add.encoded), std::move(answer));
+        });
+    }
+
     void dial() {
         if (lane_ || ticks_left_ > 0 || std::exchange(dials_, true)) return;
         loop_.gate_.spawn(loop_.runtime_.executor, [self = shared_from_this()] { return self->open_lane(); });
@@ -104,9 +127,7 @@ private:
     int ticks_left_ = 0;  // until the lane closes, or the next attempt may begin
     std::size_t on_trunk_ = 0;
     std::size_t on_lane_ = 0;
-    std::uint64_t turns_ = 0;
-    std::uint64_t next_turn_ = 0;
-    Signal changed_;
+    std::deque<Add> waiting_;
 };
 
 LoopBookies::LoopBookies(Runtime loop, const loops::OtherLoops& loops, Executor main, Bookies& bookies,

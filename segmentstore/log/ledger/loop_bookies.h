@@ -11,6 +11,7 @@
 #include <memory>
 #include <vector>
 
+#include "common/runtime/courier.h"
 #include "common/runtime/other_loops.h"
 #include "segmentstore/log/ledger/bookie_watch.h"
 
@@ -47,7 +48,9 @@ private:
     Gate gate_;
 
     const Executor main_;
+    loops::Courier to_main_{runtime_.executor, main_};
     // Only the main loop uses these.
+    loops::Courier from_main_{main_, runtime_.executor};
     Bookies& main_bookies_;
     BookieWatch& main_watch_;
     std::map<BookieId, ConnectionPtr> trunks_;

@@ -11,6 +11,7 @@
 #include <algorithm>
 #include <chrono>
 #include <functional>
+#include <map>
 #include <memory>
 #include <ostream>
 #include <string>
@@ -162,6 +163,36 @@ TEST_P(BookiesConformance, CallsOverlap) {
         co_await calls.close();
     });
     EXPECT_EQ(*done, kEntries);
+}
+
+TEST_P(BookiesConformance, AnswersEachAddOnceAndNeverInsideACall) {
+    ASSERT_EQ(code(add(0, "header")), "ok");
+    const auto to = connection();
+    std::map<std::int64_t, std::string> answers;
+    harness_->run([&]() -> Task<void> {
+        Signal answered;
+        const auto begin = [&](std::int64_t id) {
+            to->begin_add(ledger_, EntryId{id}, encode_entry(entry(ledger_, id, "x")),
+                          [&, id](const Result<void>& added) {
+                              answers[id] += code(added);
+                              answered.notify_all();
+                          });
+        };
+        begin(1);
+        EXPECT_TRUE(answers.empty());
+        while (answers.empty()) co_await answered.wait();
+        // The bookie has entry 1 already, so its answer needs no disk.
+        answers.clear();
+        begin(1);
+        EXPECT_TRUE(answers.empty());
+        while (answers.empty()) co_await answered.wait();
+        begin(2);
+        to->close();
+        begin(3);
+        EXPECT_EQ(answers.size(), 1u);
+        while (answers.size() < 3) co_await answered.wait();
+    });
+    EXPECT_EQ(answers, (std::map<std::int64_t, std::string>{{1, "ok"}, {2, "unavailable"}, {3, "unavailable"}}));
 }
 
 TEST_P(BookiesConformance, RefusesEntriesAfterAFence) {

@@ -39,15 +39,16 @@ public:
     const BookieId& bookie() const override { return bookie_->id(); }
     bool is_open() const override { return open_; }
 
-    Task<Result<void>> add(LedgerId ledger, EntryId entry, std::vector<Bytes> encoded) override {
-        const auto self = shared_from_this();
+    void begin_add(LedgerId ledger, EntryId entry, std::vector<Bytes> encoded, Added done) override {
         ByteBuffer body;
         for (const Bytes& piece : encoded) body.append(piece);
         Request request{Operation::kAddEntry, 0, ledger, entry, shared_->key, false, false, Bytes{std::move(body)}};
-        auto response = co_await call(std::move(request));
-        if (!response) co_return std::move(response).error().with_unknown_fate();
-        if (response->status != Status::kOk) co_return refusal(bookie(), *response);
-        co_return ok();
+        spawn(shared_->runtime.executor,
+              [self = shared_from_this(), request, done = std::move(done)]() mutable -> Task<void> {
+                  auto response = co_await self->call(std::move(request));
+                  if (!response) co_return done(std::move(response).error().with_unknown_fate());
+                  done(response->status == Status::kOk ? ok() : refusal(self->bookie(), *response));
+              });
     }
 
     Task<Result<Entry>> read(LedgerId ledger, EntryId entry, Fence fence) override {
