@@ -161,11 +161,27 @@ Result<KafkaRequest> request_about(const std::string& group, const ShareGroupWor
     return request;
 }
 
-// Checks that the group's sources are topics, and that none is its target for dead letters.
+Result<void> check_is_topic(const StreamName& stream, const std::string& found, const std::string& wanted) {
+    if (found == wanted) return ok();
+    return Error{ErrorCode::kFailedPrecondition,
+                 found.empty()
+                     ? "stream '" + stream.to_string() + "' is no topic. Make it one with 'millrace stream update " +
+                           stream.to_string() + " --partitions 1'"
+                     : "the name '" + wanted + "' differs only in _ and . from the topic '" + found + "'"};
+}
+
+// Checks that the group's sources are topics, and that its target for dead letters is another one or can be created.
 Result<void> check_sources(const CommandLine& line, const KafkaRequest& request, const ShareGroupWords& share) {
     const std::string target = share.dead_letters ? request.settings().at(kDeadLetterSetting) : "";
     MR_TRY(const auto client, connect(line));
     StreamManager& streams = client->streams();
+    if (const StreamName stream{request.scope(), stream_of_topic(target)}; !target.empty()) {
+        const auto found = streams.describe(stream);
+        if (found) MR_TRY_VOID(check_is_topic(stream, found->topic ? found->topic->name : "", target));
+        if (found && found->sealed)
+            return Error{ErrorCode::kFailedPrecondition,
+                         "topic '" + target + "' is sealed, so it takes no dead letters"};
+    }
     for (const auto& source : request.topics()) {
         if (source.name() == target)
             return Error{ErrorCode::kInvalidArgument, "--dead-letters must not name a topic that the group reads"};
@@ -229,12 +245,35 @@ OldOffsets old_offsets(const records::KafkaGroup& group, const KafkaRequest& cha
         const auto is_named = [&](const auto& one) { return one.name() == topic.name(); };
         if (!change.topics().empty() && std::ranges::none_of(change.topics(), is_named)) continue;
         for (const auto& one : topic.partitions()) {
+            old.lag += std::max<std::int64_t>(one.lag(), 0);
             if (one.offset() < 0) continue;
             old.lines += "\n" + topic.name() + "," + std::to_string(one.index()) + "," + std::to_string(one.offset());
-            old.lag += std::max<std::int64_t>(one.lag(), 0);
         }
     }
     return old;
+}
+
+// Repeats the server's refusals, so that a dry run or a question promises no change that would fail.
+Result<void> check_kafka_change(StreamManager& streams, const records::KafkaGroup& group, const KafkaRequest& change) {
+    const auto refuse = [&](const std::string& why) {
+        return Error{ErrorCode::kFailedPrecondition, kafka_name(group) + why};
+    };
+    if (group.member_count() > 0)
+        return refuse(" has members; stop its consumers, and wait until their sessions have ended");
+    if (const auto locks = static_cast<std::uint64_t>(group.queue().locked()); locks > 0 && !change.force())
+        return refuse(": workers hold " + counted(locks, "record") +
+                      ". Stop them, and wait until their locks have ended, or add --force");
+    if (change.action() == KafkaRequest::RESET && change.topics().empty() && group.topics().empty())
+        return refuse(" has no offsets; name its topics");
+    const auto target = group.settings().find(kDeadLetterSetting);
+    for (const auto& topic : change.topics()) {
+        if (group.type() == "share" && target != group.settings().end() && target->second == topic.name())
+            return refuse(" cannot read the topic that takes its dead letters");
+        const StreamName stream{change.scope(), stream_of_topic(topic.name())};
+        MR_TRY(const std::string found, streams.topic_name(stream));
+        MR_TRY_VOID(check_is_topic(stream, found, topic.name()));
+    }
+    return ok();
 }
 
 Preview preview_kafka_change(const records::KafkaGroup& group, const KafkaRequest& change) {
@@ -343,7 +382,11 @@ int update_kafka_group(const CommandLine& line, const std::string& group, const 
     request->clear_topics();
     request->set_action(KafkaRequest::CONFIGURE);
     const auto preview = [&](Client&) -> Result<Preview> {
-        MR_TRY_VOID(check_group_settings(line, *request));
+        // The command prepares only the topic of --dead-letters. The server can judge one from --set as it is.
+        KafkaRequest trial = *request;
+        trial.set_only_checks(true);
+        if (share.dead_letters) trial.mutable_settings()->erase(kDeadLetterSetting);
+        MR_TRY_VOID(call_kafka_groups(line, trial));
         const records::KafkaGroup& now = found->groups(0);
         if (!subscribes(now.settings()) || !request->settings().contains(kafka::groups::kSubscriberSetting) ||
             subscribes(request->settings()))
@@ -392,14 +435,19 @@ int run_kafka_group(const CommandLine& line, const KafkaGroupWords& words, std::
         if (const Result<void> parsed = add_reset(line, words, request); !parsed)
             return fail_usage(line, parsed.error());
     }
-    const auto preview = [&](Client&) -> Result<Preview> {
+    const auto preview = [&](Client& client) -> Result<Preview> {
         // A reset can prepare a group for its first consumer.
-        if (!found && found.error().is(ErrorCode::kNotFound) && !request.topics().empty())
+        if (!found && found.error().is(ErrorCode::kNotFound) && !request.topics().empty()) {
+            MR_TRY_VOID(check_kafka_change(client.streams(), {}, request));
             return Preview{{"creates Kafka group " + kafka_text(words.group)}, false};
+        }
         MR_TRY_VOID(found);
+        const bool moves_all = request.topics().empty() && words.action == KafkaRequest::RESET;
+        if (moves_all && !found->troubles().empty()) return Error{ErrorCode::kPermissionDenied, found->troubles(0)};
+        MR_TRY_VOID(check_kafka_change(client.streams(), found->groups(0), request));
         // Writers go on while the question is open, so a reset must stop at the ends that it has shown.
         const auto& shown = found->groups(0).topics();
-        if (request.topics().empty() && words.action == KafkaRequest::RESET) *request.mutable_topics() = shown;
+        if (moves_all) *request.mutable_topics() = shown;
         for (auto& topic : *request.mutable_topics()) {
             if (const auto known = std::ranges::find(shown, topic.name(), &records::KafkaGroup::Topic::name);
                 known != shown.end())

@@ -5,6 +5,7 @@
 #include <map>
 #include <utility>
 
+#include "cli/commands/kafka_group.h"
 #include "cli/render/decoded_events.h"
 #include "cli/transfer/skipped_events.h"
 #include "server/os/clocks.h"
@@ -100,10 +101,31 @@ public:
 private:
     static constexpr std::int64_t kSecondNs = 1'000'000'000;
 
+    // The user expects that group's position. A new reader group would print the records that it has finished.
+    Result<void> refuse_namesake() const {
+        MR_TRY(const std::string topic, client_.streams().topic_name(read_.stream));
+        if (topic.empty()) return ok();
+        const std::string name = read_.group.to_string();
+        const auto found = describe_kafka_group(line_, name);
+        if (!found) {
+            const bool is_absent = found.error().is(ErrorCode::kNotFound) ||
+                                   found.error().is(ErrorCode::kPermissionDenied) ||
+                                   found.error().is(ErrorCode::kFailedPrecondition);
+            return is_absent ? ok() : found.error();
+        }
+        return Error{
+            ErrorCode::kFailedPrecondition,
+            name +
+                (found->type() == "share" ? " is a queue; 'millrace work " + name + " -- cat' takes its records"
+                                          : " is a Kafka group, which only Kafka's consumers can join") +
+                ". For a reader group, choose another name"};
+    }
+
     Result<GroupConfig> find_or_create_group() {
         const std::string group = "group " + read_.group.to_string();
         auto config = client_.groups().configuration(read_.group);
         if (!config && config.error().is(ErrorCode::kNotFound)) {
+            MR_TRY_VOID(refuse_namesake());
             GroupStream source{read_.stream};
             if (read_.from) {
                 MR_TRY(source.from, locate(*read_.from, read_.stream, client_.streams()));

@@ -68,6 +68,15 @@ void hide_unreadable_parts(const Caller& caller, records::KafkaTransaction& tran
          [&](const std::string& id) { return caller.may(Permission::kRead, group_resource(transaction.scope(), id)); });
 }
 
+// A user has agreed to skip the records that a question showed. All records of a later partition, or of a later topic
+// of that name, must stay unread.
+std::int64_t shown_end(const records::KafkaGroup::Topic& shown, std::uint64_t topic_id, std::int32_t index) {
+    if (shown.id() != 0 && shown.id() != topic_id) return 0;
+    const auto& all = shown.partitions();
+    const auto one = std::ranges::lower_bound(all, index, {}, &records::KafkaGroup::Partition::index);
+    return one == all.end() || one->index() != index ? 0 : one->end() < 0 ? INT64_MAX : one->end();
+}
+
 std::string why_no_groups(const ClusterMap& cluster, std::uint32_t container) {
     const std::string name = "container " + std::to_string(container);
     if (container >= cluster.servers.size() || cluster.servers[container] == kNoBroker)
@@ -278,7 +287,7 @@ GroupAdmin::Answer GroupAdmin::change_at_owner(Request request) {
     co_return Error{ErrorCode::kUnavailable, "the group keeps changing, or its coordinator has moved", Fate::kUnknown};
 }
 
-Task<Result<void>> GroupAdmin::locate(Request& request, std::map<groups::PartitionKey, std::int64_t> ends) {
+Task<Result<void>> GroupAdmin::locate(Request& request, const Request& asked) {
     const Deadline deadline = Deadline::after(shared_.main.clock, kNodeWorkLimit);
     records::KafkaGroups timed;
     if (request.to() == Request::TIME) {
@@ -296,6 +305,7 @@ Task<Result<void>> GroupAdmin::locate(Request& request, std::map<groups::Partiti
     for (auto& topic : *request.mutable_topics()) {
         MR_CO_TRY(const records::Topic found, co_await local_.describe_topic(request.scope(), topic.name(), deadline));
         topic.set_id(found.id());
+        const auto shown = std::ranges::find(asked.topics(), topic.name(), &records::KafkaGroup::Topic::name);
         for (std::int32_t index = 0; index < found.partitions_size(); ++index) {
             auto& one = *topic.add_partitions();
             one.set_index(index);
@@ -303,8 +313,10 @@ Task<Result<void>> GroupAdmin::locate(Request& request, std::map<groups::Partiti
                            : request.to() == Request::TAIL
                                ? found.partitions(index).end_offset()
                                : at_time.try_emplace({found.id(), index}, -1).first->second);
-            if (const auto end = ends.find({found.id(), index}); end != ends.end())
-                one.set_offset(std::min(one.offset(), std::max(end->second, found.partitions(index).start_offset())));
+            if (shown != asked.topics().end() && !shown->partitions().empty()) {
+                const std::int64_t end = shown_end(*shown, found.id(), index);
+                one.set_offset(std::min(one.offset(), std::max(end, found.partitions(index).start_offset())));
+            }
             if (one.offset() >= 0) continue;
             co_return Error{ErrorCode::kUnavailable, "partition " + std::to_string(index) + " of topic " +
                                                          topic.name() +
@@ -333,22 +345,33 @@ GroupAdmin::Answer GroupAdmin::serve_group(const Caller& caller, Request request
     }
     std::set<std::string> topics;
     for (const auto& topic : request.topics()) topics.insert(topic.name());
-    auto given = std::exchange(*request.mutable_topics(), {});
+    Request asked;
+    asked.mutable_topics()->Swap(request.mutable_topics());
     request.set_action(needs_terms ? Request::TERMS : Request::DESCRIBE);
     Result<records::KafkaGroups> before = co_await ask_owner(request);
-    // A copy, or a reset that names its topics, prepares a new group.
-    const bool may_create = action == Request::COPY || (action == Request::RESET && !topics.empty());
+    // A copy, or a reset that names its topics, prepares a new group. A reset with ends is about a group that existed.
+    const bool has_ends = std::ranges::any_of(asked.topics(), &records::KafkaGroup::Topic::partitions_size);
+    const bool may_create = action == Request::COPY || (action == Request::RESET && !topics.empty() && !has_ends);
     const bool creates = may_create && !before && before.error().is(ErrorCode::kNotFound);
     if (!before && !creates) co_return before;
     const records::KafkaGroup group = before && !before->groups().empty() ? before->groups(0) : records::KafkaGroup{};
     if (!group.scope().empty() && !may_see(caller, group))
         co_return refuse_group_call(caller, resource, why_not_shared(caller, {request.scope(), request.group()}));
-    if (action == Request::DESCRIBE) co_await local_.queues().add_statuses(*before, true);
+    // The message must not name the topic.
+    const std::string only_named = "user '" + std::string{caller.name()} +
+                                   "' needs READ on every topic of the group, or must name the topics to move";
+    const bool hides_topics = std::ranges::any_of(
+        group.topics(), [&](const auto& topic) { return !may_read_topic(caller, request.scope(), topic.name()); });
+    if (action == Request::DESCRIBE) {
+        co_await local_.queues().add_statuses(*before, true);
+        // A reset to the described ends would otherwise leave the hidden topics out without a word.
+        if (hides_topics) before->add_troubles(only_named);
+    }
     if (only_shows) co_return before;
 
     request.set_action(action);
     if (action == Request::COPY) {
-        *request.mutable_topics() = std::move(given);
+        request.mutable_topics()->Swap(asked.mutable_topics());
         co_return co_await copy_offsets(std::move(request));
     }
     std::string detail;
@@ -356,15 +379,8 @@ GroupAdmin::Answer GroupAdmin::serve_group(const Caller& caller, Request request
         detail = Request::Place_Name(request.to());
         if (request.to() == Request::TIME) detail += " " + std::to_string(request.time_ms());
         if (topics.empty()) {
-            for (const auto& topic : group.topics()) {
-                // The message must not name the topic.
-                if (!may_read_topic(caller, request.scope(), topic.name()))
-                    co_return refuse_group_call(
-                        caller, resource,
-                        "user '" + std::string{caller.name()} +
-                            "' needs READ on every topic of the group, or must name the topics to move");
-                topics.insert(topic.name());
-            }
+            if (hides_topics) co_return refuse_group_call(caller, resource, only_named);
+            for (const auto& topic : group.topics()) topics.insert(topic.name());
         }
         if (topics.empty())
             co_return Error{ErrorCode::kFailedPrecondition, "the Kafka group has no offsets; name its topics"};
@@ -375,13 +391,7 @@ GroupAdmin::Answer GroupAdmin::serve_group(const Caller& caller, Request request
             request.add_topics()->set_name(name);
             detail += " " + name;
         }
-        // A user has agreed to skip the records that a question showed, so the newer ones must stay unread.
-        std::map<groups::PartitionKey, std::int64_t> ends;
-        for (const auto& topic : given) {
-            for (const auto& one : topic.partitions())
-                if (one.end() >= 0) ends[{topic.id(), one.index()}] = one.end();
-        }
-        MR_CO_TRY_VOID(co_await locate(request, std::move(ends)));
+        MR_CO_TRY_VOID(co_await locate(request, asked));
     }
     if (configures) {
         MR_CO_TRY_VOID(co_await check_settings(caller, request, group));

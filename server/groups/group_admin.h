@@ -7,7 +7,6 @@
 // Thread rule: the main loop. Lifetime: the arguments outlive it, and it outlives its calls.
 #pragma once
 
-#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -62,8 +61,8 @@ private:
     Answer abort_transaction(const Caller& caller, Request request);
     // Checks the values and the permissions, and leaves only the settings that change.
     Task<Result<void>> check_settings(const Caller& caller, Request& request, const records::KafkaGroup& group);
-    // Fills in the offsets of the request's topics. None lies after its partition's entry in `ends`.
-    Task<Result<void>> locate(Request& request, std::map<groups::PartitionKey, std::int64_t> ends = {});
+    // Fills in the offsets of the request's topics. None lies after its partition's end in `asked`.
+    Task<Result<void>> locate(Request& request, const Request& asked);
 
     Shared& shared_;
     LocalGroups& local_;

@@ -33,7 +33,7 @@ Task<Result<groups::Starts>> GroupAdmin::find_starts(std::string scope, std::vec
     const auto now = std::chrono::floor<groups::Time>(shared_.main.clock.wall_now().time_since_epoch());
     request.set_time_ms((now - settings.start_before).count());
     for (std::string& name : names) request.add_topics()->set_name(std::move(name));
-    MR_CO_TRY_VOID(co_await locate(request));
+    MR_CO_TRY_VOID(co_await locate(request, Request::default_instance()));
     co_return to_starts(request.topics());
 }
 

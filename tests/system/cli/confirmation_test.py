@@ -7,6 +7,7 @@ import shlex
 import unittest
 
 from lib.harness import SystemTest, run
+from lib.rest_client import Rest
 from lib.terminals import run_at_terminal
 
 # Each event takes 100 bytes with its header.
@@ -16,7 +17,8 @@ EVENTS = b"".join(b"%092d\n" % number for number in range(9))
 class ConfirmationTest(SystemTest):
     def setUp(self):
         super().setUp()
-        self.controller = self.server().controller
+        self.running = self.server()
+        self.controller = self.running.controller
         self.out("scope create s")
         self.out("stream create s/web")
         self.out("write s/web", stdin=EVENTS)
@@ -102,6 +104,66 @@ class ConfirmationTest(SystemTest):
             with self.subTest(line):
                 self.done(self.typed(line, "y", lambda: self.out(f"write s/{stream}", stdin=b"new\n")))
                 self.assertEqual(self.out(rest).strip(), "new")
+
+    def test_an_answer_spares_new_partitions_and_a_recreated_topic(self):
+        self.add_topic()
+        self.out("group reset s/app --kafka --stream my_orders --to head")
+
+        def grow():
+            self.out("stream update s/my_orders --partitions 4")
+            self.out("write s/my_orders --key-field 1", stdin=EVENTS)
+
+        def recreate():
+            self.out("stream delete s/my_orders --seal")
+            self.out("stream create s/my_orders --partitions 1")
+            self.out("write s/my_orders", stdin=EVENTS)
+
+        for group, change in (("app", grow), ("app", recreate), ("mail", grow), ("mail", recreate)):
+            with self.subTest(group=group, change=change.__name__):
+                self.done(self.typed(f"group reset s/{group} --to tail", "y", change))
+                self.assertEqual(json.loads(self.out(f"group describe s/{group} -o json"))["lag_records"], 9)
+
+    def test_a_reset_does_not_bring_back_a_group_that_was_deleted_after_the_question(self):
+        self.add_topic()
+        answered = self.typed("group reset s/mail --to tail", "y", lambda: self.out("group delete s/mail"))
+        self.refused(answered, 1, "does not exist")
+
+    def test_a_reset_counts_the_partitions_without_an_offset(self):
+        self.out("stream create s/jobs --partitions 1")
+        self.out("group reset s/app --kafka --stream jobs --to head")
+        self.out("stream update s/jobs --partitions 4")
+        self.out("write s/jobs --key-field 1", stdin=EVENTS)
+        self.assertIn("skips 9 records", self.out("group reset s/app --to tail --dry-run"))
+
+    def test_a_dry_run_is_refused_like_the_change_of_a_queue(self):
+        self.add_topic()
+        for name in ("sealed", "a_b"):
+            self.out(f"stream create s/{name} --partitions 1")
+        self.out("stream seal s/sealed")
+        Rest(self.running.http)("takeRecords", scope="s", id="mail", wait=20)
+        for line, words in (
+            ("group reset s/mail --to head", "--force"),
+            ("group delete s/mail", "--force"),
+            ("group reset s/mail --to head --force --stream web", "no topic"),
+            ("group reset s/new --kafka --to head --stream missing", "missing"),
+            ("group update s/mail --dead-letters web", "no topic"),
+            ("group update s/mail --dead-letters a.b", "a_b"),
+            ("group update s/mail --dead-letters sealed", "is sealed"),
+            ("group update s/mail --set errors.deadletterqueue.topic.name=a_b", "cannot write dead letters"),
+            ("group update s/mail --set errors.deadletterqueue.topic.name=my_orders", "dead letters"),
+        ):
+            for option in (" --dry-run", ""):
+                with self.subTest(line + option):
+                    self.refused(self.cli(line + option), 1, words)
+        for line in ("reset s/mail --to head --force", *(f"update s/mail --dead-letters {it}" for it in ("a_b", "c"))):
+            self.out(f"group {line} --dry-run")
+
+    def test_read_makes_no_reader_group_with_the_name_of_another_group(self):
+        self.add_topic()
+        self.out("group reset s/app --kafka --stream my_orders --to head")
+        self.refused(self.cli("read s/my_orders --group mail"), 1, "is a queue", "millrace work s/mail")
+        self.refused(self.cli("read s/my_orders --group app"), 1, "is a Kafka group")
+        self.assertEqual(self.out("group list s"), "indexer\n")
 
     def test_a_reset_counts_the_backlog_of_a_recreated_stream(self):
         self.out("stream delete s/web --seal")
