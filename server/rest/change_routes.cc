@@ -65,6 +65,10 @@ Answer reset_group(Call& call) {
     const Result<ParsedTime> time = parse_time(to, Instant{std::chrono::milliseconds{call.now_ms()}});
     const bool is_time = to != "head" && to != "tail";
     if (is_time && !time) co_return bad_input("to must be head, tail or a time: " + time.error().detail());
+    const bool is_tail = is_time ? time->time > Instant{std::chrono::milliseconds{call.now_ms()}} : to == "tail";
+    const Body* const until = field_of(call.body, "until");
+    if (until != nullptr && !until->is_object())
+        co_return bad_input("until must be an object with a tail for each stream");
 
     const GroupName name{call.scope(), call.path.at("group")};
     client::group::GroupAdmin groups{call.client};
@@ -76,12 +80,17 @@ Answer reset_group(Call& call) {
     client::StreamAdmin streams{call.client};
     Json dropped = Json::array();
     for (GroupStream one : group.config.streams) {
-        // The clock's nanoseconds end in 2262.
-        constexpr Instant kLatest{std::chrono::sys_days{std::chrono::year{2200} / 1 / 1}};
-        const Result<Position> from =
-            co_await (is_time        ? streams.position_at(one.stream, std::clamp(time->time, Instant{}, kLatest))
-                      : to == "head" ? streams.head(one.stream)
-                                     : streams.tail(one.stream));
+        Result<Position> from = co_await (is_tail   ? streams.tail(one.stream)
+                                          : is_time ? streams.position_at(one.stream, std::max(time->time, Instant{}))
+                                                    : streams.head(one.stream));
+        if (from && is_tail && until != nullptr) {
+            const Result<std::string> seen = text_in(*until, one.stream.to_string());
+            if (!seen) {
+                co_return Error{ErrorCode::kFailedPrecondition, "the group now reads " + one.stream.to_string() +
+                                                                    ", whose tail was not given; try again"};
+            }
+            if (*seen != from->to_string()) from = Position::parse(*seen);
+        }
         if (!from && !from.error().is(ErrorCode::kNotFound)) co_return from.error();
         if (from) {
             one.from = *from;

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/base64.h"
 #include "common/base/text.h"
 #include "common/model/topic.h"
 #include "server/frontend/kafka_groups.h"
@@ -66,8 +67,21 @@ Answer search_kafka_groups(Call& call) {
 
 Answer get_kafka_group(Call& call) {
     MR_CO_TRY(KafkaRequest request, kafka_request(call, KafkaRequest::DESCRIBE));
+    MR_CO_TRY(const bool with_tail, flag_in(call, "tail"));
     MR_CO_TRY(const records::KafkaGroups reply, co_await ask_kafka_groups(call.client.controller, std::move(request)));
-    co_return json_reply(kafka_group_as_json(reply.groups(0), true));
+    Json json = kafka_group_as_json(reply.groups(0), true);
+    if (!with_tail) co_return json_reply(json);
+    if (!reply.troubles().empty()) co_return Error{ErrorCode::kPermissionDenied, reply.troubles(0)};
+    records::KafkaGroup ends;
+    *ends.mutable_topics() = reply.groups(0).topics();
+    for (auto& topic : *ends.mutable_topics()) {
+        for (auto& one : *topic.mutable_partitions()) {
+            one.clear_queue();
+            one.clear_member();
+        }
+    }
+    json["tail"] = to_base64(ends.SerializeAsString());
+    co_return json_reply(json);
 }
 
 Answer delete_kafka_group(Call& call) {
@@ -84,6 +98,13 @@ Answer reset_kafka_group(Call& call) {
         const Result<ParsedTime> time = parse_time(to, Instant{std::chrono::milliseconds{call.now_ms()}});
         if (!time) co_return bad_input("to must be head, tail or a time: " + time.error().detail());
         request.set_time_ms(std::chrono::floor<std::chrono::milliseconds>(time->time.time_since_epoch()).count());
+    }
+    if (field_of(call.body, "until") != nullptr) {
+        MR_CO_TRY(const std::string until, text_in(call.body, "until"));
+        records::KafkaGroup ends;
+        if (const auto bytes = from_base64(until); !bytes || !ends.ParseFromString(*bytes))
+            co_return bad_input("until must be the field tail of the group's description");
+        request.mutable_topics()->Swap(ends.mutable_topics());
     }
     MR_CO_TRY(const records::KafkaGroups reply, co_await ask_kafka_groups(call.client.controller, std::move(request)));
     co_return json_reply(kafka_group_as_json(reply.groups(0), true));

@@ -368,6 +368,7 @@ Answer get_older_events(Call& call) {
     MR_CO_TRY(choice.where, events::FieldFilter::parse(call.text("where")));
     MR_CO_TRY(choice.segment, segment_in(call));
     MR_CO_TRY(choice.key, key_in(call));
+    MR_CO_TRY_VOID(co_await check_stores_keys(call, choice.key));
     const std::string before = call.text("before");
     std::string_view rest = before;
     const auto second = before.empty() ? kEndOfSeconds : parse_number<std::int64_t>(take_until(rest, ',')).value_or(-1);

@@ -124,9 +124,14 @@ Answer describe_stream(Call& call) {
     }
     std::string text = description_json(call.stream(), description, std::nullopt, std::move(rates));
     const std::string source = proto::added_text(config, proto::kCopyOfField);
-    if (source.empty()) co_return json_text_reply(std::move(text));
+    MR_CO_TRY(const bool with_tail, flag_in(call, "tail"));
+    if (source.empty() && !with_tail) co_return json_text_reply(std::move(text));
     Json json = Json::parse(text);
-    json["copy_of"] = source;
+    if (!source.empty()) json["copy_of"] = source;
+    if (with_tail) {
+        MR_CO_TRY(const Position tail, co_await admin.tail(call.stream()));
+        json["tail"] = tail.to_string();
+    }
     co_return json_reply(json);
 }
 
@@ -195,8 +200,16 @@ Answer truncate_stream(Call& call) {
     Result<Position> head = Position::parse(trimmed(at));
     if (at == "tail") head = co_await admin.tail(call.stream());
     if (!head) co_return head.error();
+    bool is_tail = at == "tail";
+    if (field_of(call.body, "until") != nullptr) {
+        if (!is_tail) co_return bad_input("until goes only with the tail");
+        MR_CO_TRY(const std::string until, text_in(call.body, "until"));
+        is_tail = until == head->to_string();
+        if (!is_tail) head = Position::parse(until);
+        if (!head) co_return head.error();
+    }
     bool is_done = false;
-    if (at == "tail") {
+    if (is_tail) {
         MR_CO_TRY(is_done, co_await client::truncate_topic(call.client.controller, {*head, true}));
     }
     if (!is_done) MR_CO_TRY_VOID(co_await admin.truncate(call.stream(), *head));

@@ -416,6 +416,7 @@ std::size_t bytes_to_show(const StoredEvent& event) {
 Answer read_page(Call& call) {
     MR_CO_TRY_VOID(check_transfer(call, Permission::kRead));
     MR_CO_TRY(const EventView view, view_of(call));
+    MR_CO_TRY_VOID(co_await check_stores_keys(call, view.key));
     MR_CO_TRY(const std::int64_t limit, call.number("limit", 1, 10'000, 100));
     MR_CO_TRY(Start start, start_of(call, "head"));
     PageReader reader{call, view, static_cast<std::size_t>(limit)};
@@ -425,6 +426,7 @@ Answer read_page(Call& call) {
 Answer follow_stream(Call& call) {
     MR_CO_TRY_VOID(check_transfer(call, Permission::kRead));
     MR_CO_TRY(EventView view, view_of(call));
+    MR_CO_TRY_VOID(co_await check_stores_keys(call, view.key));
     MR_CO_TRY(const bool batches, flag_in(call, "batch"));
     Start start{std::exchange(call.transfer->last_event_id, {}), ""};
     if (start.from.empty()) {

@@ -33,6 +33,14 @@ Result<std::string> key_in(const Call& call) {
     return bad_input("key_base64 must be Base64 with padding. In a URL, write + as %2B");
 }
 
+Task<Result<void>> check_stores_keys(Call& call, std::string key) {
+    if (key.empty()) co_return ok();
+    MR_CO_TRY(const client::StreamKind kind, co_await call.client.controller.kind(call.stream()));
+    if (!kind.topic.empty()) co_return ok();
+    co_return bad_input(call.stream().to_string() +
+                        " is no topic, so it stores no keys. Filter with contains or where");
+}
+
 Result<std::optional<SegmentId>> segment_in(const Call& call) {
     MR_TRY(const std::int64_t id, call.number("segment", 0, kAnyNumber, -1));
     return id < 0 ? std::nullopt : std::optional{SegmentId{id}};

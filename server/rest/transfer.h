@@ -45,6 +45,8 @@ Result<bool> flag_in(const Call& call, const std::string& name);
 Result<std::optional<SegmentId>> segment_in(const Call& call);
 // The key that a read looks for, or "" for any.
 Result<std::string> key_in(const Call& call);
+// Refuses a key on a stream that stores none, because the reply would claim that the key has no events.
+Task<Result<void>> check_stores_keys(Call& call, std::string key);
 // `applies`: the request encodes or decodes, which the parameter `needs` asks for.
 Result<schema::Dialect> dialect_in(const Call& call, bool applies, const std::string& needs);
 // The parameter `strip_length`, which only a request that decodes may have.

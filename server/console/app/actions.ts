@@ -3,7 +3,7 @@
 // The dialogs that change scopes and streams. The server decides who may do what.
 
 import { api, fullName, type Stream, type StreamName, type StreamRequest, segmentName } from "./api";
-import { confirmChange, field, INT_MAX, numberInput, select, showField, textInput } from "./dialog";
+import { confirmChange, field, INT_MAX, numberInput, select, showField, textInput, withTail } from "./dialog";
 import { h, render } from "./dom";
 import { counted, keyRange } from "./format";
 import { scopeLink, streamLink } from "./route";
@@ -208,12 +208,14 @@ export function writeEvent(name: StreamName): void {
   });
 }
 
-export function truncateStream(name: StreamName): void {
+export const truncateStream = (name: StreamName) => withTail(api.tail(name), (tail) => confirmTruncation(name, tail));
+
+function confirmTruncation(name: StreamName, until: string): void {
   const what = select("what", { tail: "All events", position: "The events before a position" });
   const position = textInput("position");
   const content = [
     h("p", {}, "This permanently deletes events. Readers that have not read them skip them."),
-    field("Delete", what),
+    field("Delete", what, "Events that arrive while this dialog is open stay."),
     field("Position", position, "As millrace read --save-position writes it."),
   ];
   what.onchange = () => showField(position, what.value === "position");
@@ -224,8 +226,11 @@ export function truncateStream(name: StreamName): void {
     verb: "Truncate stream",
     typeToConfirm: fullName(name),
     async apply() {
-      await api.truncate(name, position.disabled ? "tail" : position.value.trim());
-      return `Truncated the stream ${fullName(name)}.`;
+      const at = position.disabled ? until : position.value.trim();
+      const { head } = await api.truncate(name, position.disabled ? { at: "tail", until } : { at });
+      // A topic loses only the first offsets of each partition, so it cannot always be cut at a position.
+      const isShort = !!name.topic && head.split("~")[0] !== at.split("~")[0];
+      return `Truncated the stream ${fullName(name)}.${isShort ? " Some earlier records may remain." : ""}`;
     },
   });
 }

@@ -383,6 +383,8 @@ export const api = {
     get<{ total: number; groups: KafkaGroup[]; troubles: string[] }>("api/v1/kafka-groups", query),
   kafkaGroup: (name: GroupName) => call<KafkaGroupDetails>("GET", ofKafkaGroup(name)),
   stream: (name: StreamName) => get<Stream>(own(name), { rates: "true" }),
+  tail: async (name: StreamName) => (await get<{ tail: string }>(own(name), { tail: "true" })).tail,
+  kafkaTail: async (name: GroupName) => (await get<{ tail: string }>(`${ofKafkaGroup(name)}&tail=true`)).tail,
   storage: (name: StreamName) => get<Storage>(`${own(name)}/storage`),
   history: (name: StreamName, epochs: number) => get<History>(`${own(name)}/history`, { epochs }),
   heatmap: (name: StreamName, query: Query) =>
@@ -440,14 +442,15 @@ export const api = {
   append: (name: StreamName, event: string, query: Query) =>
     call("POST", withQuery(`${own(name)}/events`, { ...query, format: "raw" }), new Blob([event])),
   scale: (name: StreamName, seal: number[], ranges: number[][]) => call("POST", `${own(name)}/scale`, { seal, ranges }),
-  truncate: (name: StreamName, at: string) => call("POST", `${own(name)}/truncate`, { at }),
+  truncate: (name: StreamName, place: { at: string; until?: string }) =>
+    call<{ head: string }>("POST", `${own(name)}/truncate`, place),
   seal: (name: StreamName) => call("PUT", `${pravega(name)}/state`, { streamState: "SEALED" }),
   deleteStream: (name: StreamName) => call("DELETE", pravega(name)),
   updatePolicies: (name: StreamName, policies: object) => call("POST", `${own(name)}/policies`, policies),
-  resetGroup: (name: GroupName, to: string) =>
-    call<{ dropped_streams: string[] }>("POST", `${ofGroup(name)}/reset`, { to }),
-  resetKafkaGroup: (name: GroupName, to: string, force: boolean) =>
-    call("POST", `${ofKafkaGroup(name, "/reset")}&force=${force}`, { to }),
+  resetGroup: (name: GroupName, to: string, until: Record<string, string>) =>
+    call<{ dropped_streams: string[] }>("POST", `${ofGroup(name)}/reset`, { to, until }),
+  resetKafkaGroup: (name: GroupName, to: string, until: string, force: boolean) =>
+    call("POST", `${ofKafkaGroup(name, "/reset")}&force=${force}`, { to, until }),
   deleteBookmark: (one: Bookmark) => call("DELETE", `api/v1/bookmarks/${inPath(one.scope)}/${inPath(one.bookmark)}`),
   deleteKafkaGroup: (name: GroupName, force: boolean) => call("DELETE", `${ofKafkaGroup(name)}&force=${force}`),
   deleteGroup: (name: GroupName) =>

@@ -104,3 +104,11 @@ export function confirmChange(change: Change): void {
   document.body.append(dialog);
   dialog.showModal();
 }
+
+/** Writers go on while a dialog is open, and the user's answer does not cover their events. So the tail comes first. */
+export function withTail<Tail>(tail: Promise<Tail>, openDialog: (tail: Tail) => void): void {
+  tail.then(
+    (found) => document.querySelector("dialog") ?? openDialog(found),
+    (error) => toast(messageOf(error)),
+  );
+}

@@ -3,9 +3,10 @@
 // The dialogs that reset and delete a reader group.
 
 import { api, type Group } from "./api";
-import { confirmChange, field, select, showField, textInput } from "./dialog";
+import { confirmChange, field, select, showField, textInput, withTail } from "./dialog";
 import { h } from "./dom";
 import { counted, dateTime } from "./format";
+import { statusOf } from "./http";
 
 const nameOf = (group: Group) => `${group.scope}/${group.group}`;
 
@@ -18,13 +19,32 @@ export function placeChoice(aboutTime: string): { fields: Node[]; chosen(): stri
   });
   const time = textInput("time", { type: "datetime-local", step: 1 });
   time.value = dateTime(Date.now() - 3_600_000).replace(" ", "T");
-  const fields = [field("Continue at", to), field("Time", time, aboutTime)];
+  const fields = [
+    field("Continue at", to, "The tail is where the events ended when this dialog opened."),
+    field("Time", time, aboutTime),
+  ];
   to.onchange = () => showField(time, to.value === "time");
   showField(time, false);
   return { fields, chosen: () => (time.disabled ? to.value : new Date(time.value).toISOString()) };
 }
 
-export function resetGroup(group: Group): void {
+async function tailsOf(group: Group): Promise<Record<string, string>> {
+  const tails: Record<string, string> = {};
+  for (const one of group.streams) {
+    const [scope = "", stream = ""] = one.stream.split("/");
+    try {
+      tails[one.stream] = await api.tail({ scope, stream });
+    } catch (error) {
+      // A reset takes a deleted stream out of the group.
+      if (statusOf(error) !== 404) throw error;
+    }
+  }
+  return tails;
+}
+
+export const resetGroup = (group: Group) => withTail(tailsOf(group), (tails) => confirmReset(group, tails));
+
+function confirmReset(group: Group, tails: Record<string, string>): void {
   const place = placeChoice("In this browser's zone. The group continues with the events stored from then on.");
   const content = [
     h("p", {}, "The group forgets its position and its checkpoints, in all its streams."),
@@ -37,7 +57,7 @@ export function resetGroup(group: Group): void {
     verb: "Reset group",
     typeToConfirm: nameOf(group),
     async apply() {
-      const reply = await api.resetGroup(group, place.chosen());
+      const reply = await api.resetGroup(group, place.chosen(), tails);
       const dropped = reply.dropped_streams.join(", ");
       return `Reset the group ${nameOf(group)}.${dropped && ` It no longer reads ${dropped}.`}`;
     },

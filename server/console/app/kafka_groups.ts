@@ -3,7 +3,7 @@
 // Kafka's groups: their list, and one group with its members and its lag in each partition.
 
 import { api, type GroupName, type KafkaGroup, type KafkaGroupDetails, type Queue, type Stream } from "./api";
-import { confirmChange } from "./dialog";
+import { confirmChange, withTail } from "./dialog";
 import { type Child, h, render } from "./dom";
 import { count, counted, duration } from "./format";
 import { placeChoice } from "./group_actions";
@@ -152,7 +152,7 @@ function forceChoice(group: KafkaGroup): { field: Child; isChosen(): boolean } {
   return { field, isChosen: () => box.checked };
 }
 
-function resetKafkaGroup(group: KafkaGroup): void {
+function resetKafkaGroup(group: KafkaGroup, tail: string): void {
   const place = placeChoice("In this browser's zone. The group continues at the first record with such a timestamp.");
   const force = forceChoice(group);
   confirmChange({
@@ -165,7 +165,7 @@ function resetKafkaGroup(group: KafkaGroup): void {
     verb: "Reset group",
     typeToConfirm: nameOf(group),
     async apply() {
-      await api.resetKafkaGroup(group, place.chosen(), force.isChosen());
+      await api.resetKafkaGroup(group, place.chosen(), tail, force.isChosen());
       return `Reset the group ${nameOf(group)}.`;
     },
   });
@@ -231,7 +231,7 @@ export function kafkaGroupPage(signal: AbortSignal, name: GroupName): Page {
       render(
         actions,
         group.may.change && [
-          button("Reset", () => resetKafkaGroup(group)),
+          button("Reset", () => withTail(api.kafkaTail(group), (tail) => resetKafkaGroup(group, tail))),
           button("Delete", () => deleteKafkaGroup(group)),
         ],
       );

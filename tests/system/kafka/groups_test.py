@@ -165,6 +165,17 @@ class SecurityTest(KafkaCase):
             bob(operation, body, 403, scope="kafka", group="g")
             ann(operation, body, scope="kafka", group="g")
 
+    def test_a_bounded_reset_leaves_no_hidden_topic_out(self):
+        self.secrets = Secrets(self.path("secrets"))
+        self.secrets.add_user("eve", "prn::/scope:kafka/stream:a,READ;prn::/scope:kafka/reader-group:g,READ_UPDATE")
+        server = self.kafka_server(*AT_ONCE)
+        for topic in "ab":
+            self.create_topic(topic, 1)
+        self.cli("group", "reset", "kafka/g", "--kafka", "--stream=a", "--stream=b", "--to=head")
+        eve = Rest(server.http, self.secrets.tls(), self.secrets.basic("eve"))
+        self.assertEqual(eve("getKafkaGroup", scope="kafka", group="g")["topics"], ["a"])
+        self.assertIn("every topic", eve("getKafkaGroup", None, 403, scope="kafka", group="g", tail="true")["message"])
+
 
 @tiers.second
 @needs_zookeeper

@@ -251,6 +251,35 @@ class ConsoleTest(InBrowser, ShellTest):
         self.see_lines([str(number) for number in range(10, 20)])
 
     @tiers.second
+    def test_a_dialog_spares_the_events_that_came_while_it_was_open(self):
+        self.lines("stream", "create", "s/jobs", "--partitions", "2")
+        self.lines("stream", "create", "s/sealed")
+        self.lines("group", "create", "s/g", "t", "sealed")
+        self.lines("stream", "seal", "s/sealed")
+        self.lines("group", "create", "s/q", "jobs", "--share")
+        self.visit("console/")
+        tail, future = {"to": "The tail: skip all unread events"}, {"to": "A time"}
+        for page, name, action, fields, stream, rest in (
+            ("groups/s/g", "s/g", "Reset", tail, "s/t", "read s/t --group g"),
+            ("groups/s/g", "s/g", "Reset", future, "s/t", "read s/t --group g"),
+            ("kafka-groups/s?group=q", "s/q", "Reset", tail, "s/jobs", "work s/q --until-idle 0 -- cat"),
+            ("streams/s/t", "s/t", "Truncate", {}, "s/t", "read s/t"),
+            ("streams/s/jobs", "s/jobs", "Truncate", {}, "s/jobs", "read s/jobs"),
+        ):
+            with self.subTest(page, **fields):
+                self.write(5, stream)
+                browser.script(f"location.hash = '#/{page}'")
+                browser.see(name, "h1")
+                browser.click(action)
+                browser.fill(**fields, confirmation=name)
+                browser.script(
+                    "for (const one of document.querySelectorAll('dialog [name=time]')) one.value = '2999-01-01T00:00'"
+                )
+                new = self.write(1, stream)
+                browser.press(Keys.ENTER)
+                browser.wait(lambda: browser.count("dialog") == 0, "the dialog to close")
+                self.assertEqual(self.lines(*rest.split()), new)
+
     def test_a_bookmark_shows_its_lag_and_is_deleted(self):
         self.lines("read", "s/t", "--bookmark", "archiver")
         self.lines("write", "s/t", "--key", "k", stdin=b"x" * (2048 - 8))

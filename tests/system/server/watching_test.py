@@ -68,6 +68,10 @@ class StandaloneTest(ShellTest):
             self.assertEqual(self.json("group", "describe", "s/g")["unread_bytes"], unread, to)
         for body in ({}, {"to": "soon"}, {"to": 5}, {"to": "head", "stream": "t"}):
             rest("resetGroup", body, 400, **GROUP)
+        rest("resetGroup", {"to": "tail", "until": {}}, 412, **GROUP)
+        for route in ("readPage", "followStream", "getOlderEvents"):
+            for key in ({"key": "k"}, {"key_base64": "aw=="}):
+                self.assertIn("is no topic", rest(route, status=400, **STREAM, **key)["message"])
         self.assertFalse(rest("getStorage", **STREAM)["truncated"])
         rest("truncateStream", {"at": "tail"}, **STREAM)
         self.assertTrue(rest("getStorage", **STREAM)["truncated"])
