@@ -17,6 +17,7 @@
 #include "server/os/child.h"
 #include "server/os/clocks.h"
 #include "server/os/machine.h"
+#include "server/os/output.h"
 #include "server/os/signals.h"
 
 namespace millrace::cli {
@@ -196,6 +197,10 @@ private:
             locked_at = asked_at;
             child.resume_parent_at(locked_at + life);
         }
+        // The program shares these outputs, and would fail in the same way on every record.
+        if (status.value_or(0) != 0 &&
+            (standard_output_closed() || Output{kStandardOutput}.closed() || Output{kStandardError}.closed()))
+            return Error{ErrorCode::kFailedPrecondition, program + " has failed, and its output is closed"};
         if (status != kNotExecutableStatus && status != kNotFoundStatus) return status;
         return Error{ErrorCode::kFailedPrecondition, program + " has ended with status " + std::to_string(*status) +
                                                          ", so it cannot " +

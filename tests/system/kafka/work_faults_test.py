@@ -10,7 +10,7 @@ import time
 from pathlib import Path
 
 from lib import tiers
-from lib.harness import MILLRACE, Result, connect, wait_for
+from lib.harness import MILLRACE, PATIENCE_S, Result, connect, wait_for
 from lib.nodes import needs_zookeeper
 from lib.queues import GROUP, LONG_LOCKS, WorkersCase
 from lib.rest_client import Rest
@@ -42,6 +42,20 @@ class BrokenProgramTest(FaultsCase):
         self.refused(self.attempt("work", "kafka/g_1", "--", self.script(b"#!/bin/sh\r\ntrue\r\n")), 1, "CRLF")
         bare = self.script(b"echo $RECORD_DELIVERIES $1\n")
         self.assertEqual(self.cli("work", "kafka/g_1", "--until-idle", 0, "--", bare, "x"), b"1 x\n" * 30)
+
+    def test_a_closed_output_stops_the_command_and_costs_no_delivery(self) -> None:
+        self.start(*ONE_DELIVERY)
+        self.write(*keys(3))
+        reader, pipe = os.pipe()
+        os.close(reader)
+        self.addCleanup(os.close, pipe)
+        work = (MILLRACE, "work", "kafka/g_1", "--controller", self.controller, "--until-idle", "0", "--", "sh", "-c")
+        for script, redirection in (("cat || exit 65", ""), ("cat", ""), ("cat", ">&-")):
+            command = ("sh", "-c", f'exec "$@" {redirection}', "sh", *work, script)
+            ended = subprocess.run(command, stdout=pipe, stderr=subprocess.PIPE, timeout=PATIENCE_S)
+            self.assertEqual(ended.returncode, 1, ended)
+            self.assertIn(b"output is closed", ended.stderr)
+        self.assertEqual(self.done(self.drain("echo $RECORD_DELIVERIES")).out, b"1\n" * 3)
 
 
 @tiers.second
