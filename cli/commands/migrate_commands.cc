@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/migrate_commands.h"
 
+#include <unistd.h>
+
 #include <algorithm>
+#include <filesystem>
 #include <memory>
 #include <utility>
 
@@ -71,9 +74,11 @@ struct Tool {
     bool uses_only_storage = false;
     migrate::RestoreRequest restore;
     bool lists_backups = false;
+    // A routine check of a backup may run with the settings of the live servers, so only options name a target.
+    bool names_target = false;
     std::shared_ptr<metadata::KnownAddresses> addresses = std::make_shared<metadata::KnownAddresses>();
 
-    bool needs_zookeeper() const { return !uses_only_storage && !dry_run && new_directory.empty(); }
+    bool needs_zookeeper() const { return !uses_only_storage && (!dry_run || names_target) && new_directory.empty(); }
 };
 
 // The session is null unless the tool needs ZooKeeper.
@@ -218,23 +223,36 @@ Task<Result<void>> recover_action(Runtime runtime, metadata::MetadataStore* sess
     return recover_from(tool.settings.storage_root(), runtime, session, line, tool);
 }
 
+Result<void> check_writable(const std::string& directory) {
+    std::error_code ignored;
+    std::filesystem::path nearest = std::filesystem::absolute(directory, ignored);
+    while (nearest.has_relative_path() && !std::filesystem::exists(nearest, ignored)) nearest = nearest.parent_path();
+    if (std::filesystem::is_directory(nearest, ignored) && ::access(nearest.c_str(), W_OK | X_OK) == 0) return ok();
+    return Error{ErrorCode::kFailedPrecondition,
+                 "cannot write to '" + directory + "', because '" + nearest.string() + "' is no writable directory"};
+}
+
 Task<Result<void>> restore_action(Runtime runtime, metadata::MetadataStore* session, const CommandLine& line,
                                   const Tool& tool) {
     if (tool.lists_backups) co_return co_await print_backups(runtime, line, tool.restore.backups);
     migrate::RestoreRequest request = tool.restore;
     request.progress = progress_printer(runtime, line);
+    if (!tool.dry_run || tool.names_target) {
+        request.data_directory = tool.new_directory;
+        request.zookeeper = *tool.settings.zookeeper;
+        request.storage = tool.settings.storage_root();
+        if (request.storage.empty()) request.storage = "file:" + tool.new_directory + "/storage";
+        MR_CO_TRY_VOID(check_outside(request.storage, request.backups));
+        if (session == nullptr) MR_CO_TRY_VOID(check_outside(request.data_directory, request.backups));
+        for (const std::string& directory : {request.data_directory, storage::directory_of_place(request.storage)})
+            MR_CO_TRY_VOID(directory.empty() ? ok() : check_writable(directory));
+    }
     if (tool.dry_run) {
-        MR_CO_TRY(const migrate::Manifest backup, co_await migrate::verify_backup(runtime, request));
+        MR_CO_TRY(const migrate::Manifest backup, co_await migrate::verify_backup(runtime, session, request));
         print_backup(line, backup, "is intact");
         co_return ok();
     }
     server::secrets::close_new_files_to_others();
-    request.data_directory = tool.new_directory;
-    request.zookeeper = *tool.settings.zookeeper;
-    request.storage = tool.settings.storage_root();
-    if (request.storage.empty()) request.storage = "file:" + tool.new_directory + "/storage";
-    MR_CO_TRY_VOID(check_outside(request.storage, request.backups));
-    if (session == nullptr) MR_CO_TRY_VOID(check_outside(request.data_directory, request.backups));
     request.recover = [&, place = request.storage] { return recover_from(place, runtime, session, line, tool); };
     MR_CO_TRY_VOID(co_await migrate::restore_backup(runtime, session, std::move(request)));
     remark(line, "a backup has no users and no keys. With security on, give the servers their secrets again");
@@ -342,7 +360,9 @@ void add_restore_command(CLI::App& root, CommandLine& line) {
     const auto tool = std::make_shared<Tool>(true);
     CLI::App* command =
         add_tool(root, line, tool, "restore", "Create a new server or cluster from a backup", restore_action);
-    command->parse_complete_callback([&line] {
+    command->parse_complete_callback([&line, command, tool] {
+        tool->names_target =
+            command->count("--data-dir") + command->count("--zookeeper") + command->count("--storage") > 0;
         line.settings_hint = "Name a new server with --data-dir, or a new cluster with --zookeeper and --storage.";
     });
     add_backups_argument(*command, tool->restore.backups);
@@ -357,7 +377,9 @@ void add_restore_command(CLI::App& root, CommandLine& line) {
         ->type_name("N");
     command->add_flag_callback(
         "--list", [tool] { tool->lists_backups = tool->uses_only_storage = true; }, "Only list the backups");
-    command->add_flag("--dry-run", tool->dry_run, "Only read the whole backup, and exit with 1 if it is damaged");
+    command->add_flag(
+        "--dry-run", tool->dry_run,
+        "Only read the whole backup, and exit with 1 if it is damaged, or if options name an unfit target");
     command
         ->add_flag_callback(
             "--allow-damage", [tool] { tool->restore.allows_damage = tool->verify = true; },

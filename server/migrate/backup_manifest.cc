@@ -56,14 +56,18 @@ Result<std::uint32_t> Manifest::containers() const {
     return settings.containers();
 }
 
-Task<Result<bool>> adopt_blank(Runtime runtime, storage::LongTermStorage& storage, std::string folder) {
+Task<Result<bool>> adopt_blank(Runtime runtime, storage::LongTermStorage& storage, std::string folder,
+                               bool only_looks) {
     const std::string directory = storage::directory_of_place(storage.place());
-    if (directory.empty()) {
+    if (directory.empty() && !only_looks) {
         // In S3, only a claim of our own shows whether a server has claimed the storage.
         co_return co_await storage.claim_for_cluster(folder);
     }
     // A server that has tiered nothing has left its OWNER, CLUSTER or reserve.
-    MR_CO_TRY(std::vector<std::string> names, co_await runtime.remote_disk.list(directory));
+    std::vector<std::string> names;
+    if (!directory.empty()) {
+        MR_CO_TRY(names, co_await runtime.remote_disk.list(directory));
+    }
     std::erase_if(names, [](auto& it) {
         return it == "STORAGE" || it == "STORAGE.tmp" || it == "meta" || left_by_file_system(it);
     });
@@ -71,6 +75,7 @@ Task<Result<bool>> adopt_blank(Runtime runtime, storage::LongTermStorage& storag
     std::erase(folders, folder);
     MR_CO_TRY(const std::vector<std::string> documents, co_await storage.list_documents(folder));
     if (!names.empty() || !folders.empty() || !documents.empty()) co_return false;
+    if (only_looks) co_return true;
     // A server that is in its first start has left none yet, and stops at another id.
     storage::StorageId id;
     runtime.random.fill(id);

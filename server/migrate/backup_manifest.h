@@ -46,6 +46,8 @@ Task<Result<void>> remove_manifest(storage::LongTermStorage& backups, std::uint6
 
 // Takes a storage that a killed command has formatted, but not yet given its first document in `folder`. False, without
 // a change, if the storage has anything else, or if a server or cluster has claimed it.
-Task<Result<bool>> adopt_blank(Runtime runtime, storage::LongTermStorage& storage, std::string folder);
+// With `only_looks` it takes nothing, and so cannot see a claim in S3.
+Task<Result<bool>> adopt_blank(Runtime runtime, storage::LongTermStorage& storage, std::string folder,
+                               bool only_looks = false);
 
 }  // namespace millrace::migrate

@@ -26,8 +26,9 @@ class RestoreRun {
 public:
     RestoreRun(Runtime runtime, RestoreRequest request) : runtime_{runtime}, request_{std::move(request)} {}
 
-    Task<Result<Manifest>> verify() {
+    Task<Result<Manifest>> verify(metadata::MetadataStore* session) {
         MR_CO_TRY_VOID(co_await open_backup());
+        if (!request_.storage.empty()) MR_CO_TRY_VOID(co_await open_target(session, true));
         MR_CO_TRY_VOID(co_await for_each_object([this](storage::ObjectName name) -> Task<Result<void>> {
             MR_CO_TRY_VOID(co_await inspect::check_object(*backups_, name));
             co_return ok();
@@ -37,10 +38,7 @@ public:
 
     Task<Result<void>> restore(metadata::MetadataStore* session) {
         MR_CO_TRY_VOID(co_await open_backup());
-        const std::string identity = std::to_string(manifest_.metadata.taken_ms) + manifest_.metadata.settings +
-                                     (session != nullptr ? request_.zookeeper : request_.data_directory);
-        const std::string note = "restores/" + hex_digits(murmur3_x64_128(as_bytes(identity), 0), 16);
-        MR_CO_TRY_VOID(co_await open_target(session, note));
+        MR_CO_TRY_VOID(co_await open_target(session, false));
         MR_CO_TRY(const std::vector<CopyName> copies, co_await list_copies(*target_));
         if (copies.empty()) {
             MR_CO_TRY_VOID(co_await for_each_object([this](storage::ObjectName name) { return copy(name); }));
@@ -50,7 +48,7 @@ public:
         MR_CO_TRY_VOID(co_await request_.recover());
         // The recovery has given the storage another id.
         MR_CO_TRY(target_, co_await storage::open_storage(runtime_, request_.storage));
-        co_return co_await target_->remove_document(note);
+        co_return co_await target_->remove_document(note_);
     }
 
 private:
@@ -65,12 +63,15 @@ private:
         co_return ok();
     }
 
-    Task<Result<void>> open_target(metadata::MetadataStore* session, std::string note) {
+    Task<Result<void>> open_target(metadata::MetadataStore* session, bool only_looks) {
+        const std::string identity = std::to_string(manifest_.metadata.taken_ms) + manifest_.metadata.settings +
+                                     (session != nullptr ? request_.zookeeper : request_.data_directory);
+        note_ = "restores/" + hex_digits(murmur3_x64_128(as_bytes(identity), 0), 16);
         auto opened = co_await storage::open_storage(runtime_, request_.storage);
         if (!opened && !opened.error().is(ErrorCode::kNotFound)) co_return opened.error();
         bool has_note = false;
         if (opened) {
-            const Result<Bytes> found = co_await (*opened)->read_document(note);
+            const Result<Bytes> found = co_await (*opened)->read_document(note_);
             if (!found && !found.error().is(ErrorCode::kNotFound)) co_return found.error();
             has_note = found.ok();
         }
@@ -79,26 +80,30 @@ private:
             MR_CO_TRY_VOID(co_await cluster.look());
             if (cluster.finished() || (cluster.unfinished() && !has_note)) co_return cluster.occupied();
         } else if (!has_note) {
-            MR_CO_TRY_VOID(co_await check_data_directory());
+            // An operator may have put the secrets back already, or have mounted the storage.
+            MR_CO_TRY_VOID(co_await check_unused(runtime_.disk, request_.data_directory, "secrets", "storage"));
         }
         if (opened) {
             target_ = std::move(*opened);
             if (has_note) co_return ok();
-            MR_CO_TRY(const bool is_blank, co_await adopt_blank(runtime_, *target_, "restores"));
+            MR_CO_TRY(const bool is_blank, co_await adopt_blank(runtime_, *target_, "restores", only_looks));
             if (!is_blank) co_return not_empty(target_->place(), "a long-term storage");
-        } else {
+        } else if (!only_looks) {
             MR_CO_TRY(target_, co_await storage::open_storage(runtime_, request_.storage, storage::IfMissing::kFormat));
+        } else if (const std::string directory = storage::directory_of_place(request_.storage); !directory.empty()) {
+            MR_CO_TRY_VOID(co_await check_unused(runtime_.remote_disk, directory, "STORAGE.tmp"));
         }
-        co_return co_await target_->create_document(note, Bytes::copy_of("'millrace restore' has not finished.\n"));
+        if (only_looks) co_return ok();
+        co_return co_await target_->create_document(note_, Bytes::copy_of("'millrace restore' has not finished.\n"));
     }
 
-    // An operator may have put the secrets back already, or have mounted the storage.
-    Task<Result<void>> check_data_directory() {
-        const Result<std::vector<std::string>> names = co_await runtime_.disk.list(request_.data_directory);
+    template <class... Names>
+    static Task<Result<void>> check_unused(Disk& disk, std::string directory, Names... allowed) {
+        const Result<std::vector<std::string>> names = co_await disk.list(directory);
         if (!names) co_return names.error().is(ErrorCode::kNotFound) ? ok() : names.error();
         for (const std::string& name : *names) {
-            if (name != "secrets" && name != "storage" && !left_by_file_system(name))
-                co_return not_empty(request_.data_directory, "'" + name + "'");
+            if (((name != allowed) && ...) && !left_by_file_system(name))
+                co_return not_empty(directory, "'" + name + "'");
         }
         co_return ok();
     }
@@ -141,13 +146,14 @@ private:
     std::unique_ptr<storage::LongTermStorage> backups_;
     std::unique_ptr<storage::LongTermStorage> target_;
     Manifest manifest_;
+    std::string note_;  // its name in the target
 };
 
 }  // namespace
 
-Task<Result<Manifest>> verify_backup(Runtime runtime, RestoreRequest request) {
+Task<Result<Manifest>> verify_backup(Runtime runtime, metadata::MetadataStore* session, RestoreRequest request) {
     RestoreRun run{runtime, std::move(request)};
-    co_return co_await run.verify();
+    co_return co_await run.verify(session);
 }
 
 Task<Result<void>> restore_backup(Runtime runtime, metadata::MetadataStore* session, RestoreRequest request) {

@@ -19,8 +19,9 @@ struct RestoreRequest {
     CopyProgress progress;
 };
 
-// Reads the whole backup, and changes nothing. kCorrupt names the first damage.
-Task<Result<Manifest>> verify_backup(Runtime runtime, RestoreRequest request);
+// Reads the whole backup, and changes nothing. kCorrupt names the first damage. With a storage in the request, it
+// also refuses the targets as restore_backup() does.
+Task<Result<Manifest>> verify_backup(Runtime runtime, metadata::MetadataStore* session, RestoreRequest request);
 
 // Only reads the backup. A call that fails or is killed can be repeated.
 // kFailedPrecondition: a target is not empty. kCorrupt: the backup is damaged.

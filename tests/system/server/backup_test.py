@@ -293,7 +293,14 @@ class LaterBackupTest(BackupCase):
         ):
             with self.subTest(command):
                 self.refused(self.attempt(*command), code, words)
+                if command[0] == "restore":
+                    self.refused(self.attempt(*command, "--dry-run"), code, words)
                 self.assertFalse(os.path.exists(new))
+        self.refused(
+            self.attempt("restore", self.backup, "--data-dir", documents / "letter/a", "--dry-run"), 1, "letter"
+        )
+        self.cli("restore", self.backup, "--data-dir", new, "--dry-run")
+        self.assertFalse(os.path.exists(new))
         self.assertEqual([contents_of(directory) for directory in watched], before)
         self.count()
 
