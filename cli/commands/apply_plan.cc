@@ -61,8 +61,14 @@ TopicSettingChanges setting_changes(const TopicSettings& now, const TopicSetting
 }
 
 Result<void> check_skips(Client& client, const GroupName& group) {
-    return client::call_core<void>(
-        client, [&](client::ClientCore& core) { return client::group::check_no_pending_skip(core, group); });
+    MR_TRY(const GroupDescription now, client.groups().describe(group));
+    MR_TRY(const auto skips, client::call_core<client::group::PendingSkips>(client, [&](client::ClientCore& core) {
+               return client::group::pending_skips(core, group, now);
+           }));
+    if (skips.empty()) return ok();
+    return refused_change("group " + group.to_string() + " has yet to pass a skipped event of " +
+                          skips.front().first.stream.to_string() +
+                          ", and a change would forget the skip. Let its readers pass the event first");
 }
 
 struct Planner {
@@ -233,12 +239,16 @@ struct Planner {
         for (const auto& [setting, value] : now.settings()) {
             if (settings[setting] == value) settings.erase(setting);
         }
-        if (const auto target = settings.find(kafka::groups::kDeadLettersSetting);
-            target != settings.end() && !target->second.empty()) {
-            MR_TRY(const StreamSetup letters, future_stream({scope, stream_of_topic(target->second)}));
-            if (std::ranges::count(wanted.creation.topics(), target->second, &records::KafkaGroup::Topic::name) > 0 ||
-                value_of(letters.settings, kafka::groups::kTakesDeadLettersSetting) != "true")
-                return refused_change("dead letters need a topic of the file that the queue does not read");
+        const auto& all = wanted.creation.settings();
+        if (const auto target = all.find(kafka::groups::kDeadLettersSetting); target != all.end()) {
+            bool is_fit =
+                std::ranges::count(next.creation.topics(), target->second, &records::KafkaGroup::Topic::name) == 0;
+            if (is_fit && settings.contains(target->first)) {
+                MR_TRY(const StreamSetup letters, future_stream({scope, stream_of_topic(target->second)}));
+                is_fit = letters.topic == target->second &&
+                         value_of(letters.settings, kafka::groups::kTakesDeadLettersSetting) == "true";
+            }
+            if (!is_fit) return refused_change("dead letters need a topic of the file that the queue does not read");
         }
         std::vector<Request> requests{change};
         if (!is_new) {

@@ -17,8 +17,10 @@
 #include "cli/render/saved_file.h"
 #include "cli/transfer/group_read.h"
 #include "client/core_of.h"
+#include "client/group/skips.h"
 #include "common/base/text.h"
 #include "common/config/units.h"
+#include "common/model/segment_words.h"
 #include "server/frontend/group_json.h"
 #include "server/frontend/json_text.h"
 #include "server/os/clocks.h"
@@ -83,11 +85,18 @@ struct GroupCommand {
         const auto lags = client::call_core<std::vector<server::SegmentLag>>(
             client, [&](client::ClientCore& core) { return server::rest::segment_lags(core, *group); });
         if (!lags) return fail(line, lags.error());
-        if (!line.json())
-            return print_line(line, group_as_tables(name, *group, *lags, unix_now_ms())) ? kDone : kFailed;
+        const auto skips = client::call_core<client::group::PendingSkips>(
+            client, [&](client::ClientCore& core) { return client::group::pending_skips(core, name, *group); });
+        if (!skips) return fail(line, skips.error());
+        std::string text = group_as_tables(name, *group, *lags, unix_now_ms()) + (skips->empty() ? "" : "\n");
         auto json = nlohmann::ordered_json::parse(server::group_as_json(name, *group));
         json["segments"] = to_json(*lags);
-        return print_line(line, server::json_text(json, 2)) ? kDone : kFailed;
+        for (const auto& [in, offset] : *skips) {
+            text += "\npending skip: offset " + std::to_string(offset) + " of " + spell_segment(in.stream, in.id);
+            json["pending_skips"].push_back(
+                {{"stream", in.stream.to_string()}, {"id", in.id.value}, {"offset", offset}});
+        }
+        return print_line(line, line.json() ? server::json_text(json, 2) : text) ? kDone : kFailed;
     }
 
     int checkpoint() const {

@@ -99,26 +99,24 @@ Task<Result<bool>> skip_event(ClientCore& client, GroupName group, StreamName st
     co_return skipped;
 }
 
-Task<Result<void>> check_no_pending_skip(ClientCore& client, GroupName group) {
+Task<Result<PendingSkips>> pending_skips(ClientCore& client, GroupName group, GroupDescription now) {
     Replica replica{client, group};
     const Result<void> refreshed = co_await replica.refresh();
     co_await replica.close();
     MR_CO_TRY_VOID(refreshed);
-    GroupAdmin admin{client};
-    MR_CO_TRY(const GroupDescription now, co_await admin.describe(group));
+    PendingSkips pending;
     for (std::size_t index = 0; index < now.streams.size(); ++index) {
         const StreamName& stream = now.streams[index].position.stream;
         if (now.streams[index].deleted || notes_with(replica.state(), skips_prefix(stream)).empty()) continue;
         MR_CO_TRY(const auto parts, co_await unread_parts(client, now, index));
         for (const UnreadPart& part : parts) {
-            const auto skipped = skipped_in(replica.state(), {part.segment, stream});
-            if (skipped.lower_bound(part.offset) == skipped.end()) continue;
-            co_return Error{ErrorCode::kFailedPrecondition,
-                            "group " + group.to_string() + " has yet to pass a skipped event of " + stream.to_string() +
-                                ", and a change would forget the skip. Let its readers pass the event first"};
+            const Segment segment{part.segment, stream};
+            for (const auto& [offset, checksum] : skipped_in(replica.state(), segment)) {
+                if (offset >= part.offset) pending.emplace_back(segment, offset);
+            }
         }
     }
-    co_return ok();
+    co_return pending;
 }
 
 }  // namespace millrace::client::group

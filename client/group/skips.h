@@ -6,6 +6,7 @@
 #pragma once
 
 #include "client/group/replica.h"
+#include "millrace/client.h"
 
 namespace millrace::client::group {
 
@@ -16,7 +17,8 @@ std::map<std::int64_t, std::uint32_t> skipped_in(const State& state, const Segme
 // kFailedPrecondition: the event is not unread, or a reader of Pravega would get it all the same.
 Task<Result<bool>> skip_event(ClientCore& client, GroupName group, StreamName stream, Event event);
 
-// kFailedPrecondition: the group has yet to pass a skipped event, which a reset would bring back. Same thread rule.
-Task<Result<void>> check_no_pending_skip(ClientCore& client, GroupName group);
+// The offsets of the skipped events that the group, as `now` describes it, has yet to pass. Same thread rule.
+using PendingSkips = std::vector<std::pair<Segment, std::int64_t>>;
+Task<Result<PendingSkips>> pending_skips(ClientCore& client, GroupName group, GroupDescription now);
 
 }  // namespace millrace::client::group

@@ -154,10 +154,13 @@ queues: {mail: {topics: [late], settings: {share.delivery.count.limit: 7}}}
         self.converge(text % 5)
         self.out("write s/a", b"a\nbad\nz\n")
         self.out("group skip s/g 0.0@9")
+        self.assertIn("pending skip: offset 9 of segment 0.0 of s/a", self.out("group describe s/g"))
+        self.assertEqual(self.json("group describe s/g")["pending_skips"], [{"stream": "s/a", "id": 0, "offset": 9}])
         self.done(self.apply(text % 5))
         for options in ("--dry-run", "--yes"):
             self.refused(self.apply(text % 6, options), 1, "shop.yaml:3: ", "skipped event")
         self.assertEqual(self.out("read s/a --group g"), "a\nz\n")
+        self.assertNotIn("pending skip", self.out("group describe s/g"))
         self.converge(text % 6)
         self.assertEqual(self.out("read s/a --group g"), "")
 
@@ -171,6 +174,17 @@ queues: {mail: {topics: [late], settings: {share.delivery.count.limit: 7}}}
             self.assertIn("update group s/g: s/a was deleted", self.converge(text))
             self.out("write s/a", stdin=b"new\n")
             self.assertEqual(self.out("read s/a --group g"), "new\n")
+
+    def test_the_plan_refuses_dead_letters_that_the_server_would_refuse(self):
+        text = "scope: s\ntopics: {a: {partitions: 1}, d_l: {partitions: 1}}\nqueues: {%s}"
+        self.converge(text % "q: {topics: [a], dead-letters: d_l}")
+        for file in (
+            text % "q: {topics: [a, d_l], dead-letters: d_l}",
+            text % "q: {topics: [d_l], dead-letters: a}",
+            "scope: s\nqueues: {new: {topics: [a], dead-letters: d.l}}",
+        ):
+            with self.subTest(file):
+                self.refused(self.apply(file, "--dry-run"), 1, "dead letters need a topic")
 
     def test_numbers_are_decimal_and_names_stay_text(self):
         names = ("no", "On", "null", "1.10", "1e3", "0x1f", "2027-01-06")
