@@ -234,13 +234,6 @@ void Book::finish_commits(const std::set<Id>& merged) {
     record_.mutable_committing()->DeleteSubrange(0, count);
 }
 
-void Book::give_up_commits(const std::set<Id>& refused) {
-    while (record_.admitted() > 0 && refused.contains(id_of(record_.committing(0)))) {
-        begin_aborts(*record_.mutable_committing(), 0, 1);
-        record_.set_admitted(record_.admitted() - 1);
-    }
-}
-
 void Book::finish_aborts(const std::set<Id>& deleted, std::int64_t now_ms) {
     List remaining;
     for (TransactionRecord& one : *record_.mutable_aborting()) {

@@ -66,9 +66,6 @@ public:
     // Records that these transactions' segments are merged or deleted. Another controller may have done so already.
     void finish_commits(const std::set<Id>& merged);
     void finish_aborts(const std::set<Id>& deleted, std::int64_t now_ms);
-    // Abandons commits whose target segment a client has sealed, as a byte stream's writer may do. Otherwise they would
-    // block the stream's seal forever.
-    void give_up_commits(const std::set<Id>& refused);
 
     // Aborts the transactions that the stream can no longer take, and admits commits to its current epoch.
     void follow_stream();

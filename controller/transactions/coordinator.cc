@@ -243,15 +243,16 @@ Task<void> Coordinator::finish(Worker& worker, Batch batch) {
     for (const records::TransactionRecord& one : batch.transactions) ids.insert(batch.id_of(one));
     Result<void> done;
     if (&worker == &merger_) {
-        const bool is_sealing = batch.stream->record.has_seal();
+        const std::uint32_t epoch = batch.stream->record.current().epoch();
         done = co_await segments_.merge(std::move(batch));
+        has_met_seal_ = !done && (has_met_seal_ || done.error().is(ErrorCode::kSealed));
         if (done) {
             merged_.merge(ids);
             finish_by_ = clock_.now() + kFinishWithin;
-        } else if (is_sealing && done.error().is(ErrorCode::kSealed)) {
-            MR_LOG_WARN("commits are aborted, because a client has sealed their segment", {"stream", name_.to_string()},
-                        {"count", ids.size()});
-            done = co_await apply([&](Book& book) { book.give_up_commits(ids); });
+        } else if (done.error().is(ErrorCode::kSealed)) {
+            // The next attempt repeats this if it fails.
+            (void)co_await replace_sealed(context_.streams, name_, epoch, now_ms());
+            context_.engine.kick(name_);
         }
     } else {
         done = co_await segments_.remove(std::move(batch));
@@ -277,7 +278,7 @@ Task<void> Coordinator::rest_after(Worker& worker, Result<void> done) {
 
 Task<void> Coordinator::roll() {
     store::StoredTransactions state = *std::exchange(state_, std::nullopt);
-    const Result<void> begun = co_await begin_roll(context_.streams, name_, std::move(state), now_ms());
+    const Result<void> begun = co_await begin_roll(context_.streams, name_, std::move(state), now_ms(), has_met_seal_);
     // Kick even after a failure, because the write may have taken effect.
     context_.engine.kick(name_);
     if (begun) {

@@ -144,6 +144,7 @@ private:
     int shown_committing_ = 0;
     RateLimit warnings_{std::chrono::minutes{1}};
     bool woken_ = false;
+    bool has_met_seal_ = false;  // a merge has, so the next roll must not keep that segment
     Signal work_;
     Signal stopping_;
     Gate workers_;

@@ -10,9 +10,15 @@
 
 namespace millrace::controller::transactions {
 
-// Stores the intent of the first scale. REQUIRES: Book::needs_roll().
+// Stores the intent of the first scale. If it `renews`, it also replaces the segments that both epochs have.
+// REQUIRES: Book::needs_roll().
 Task<Result<void>> begin_roll(store::StreamStore& streams, StreamName name, store::StoredTransactions state,
-                              std::int64_t now_ms);
+                              std::int64_t now_ms, bool renews);
+
+// Takes the next step to give the commits open segments, after a client has sealed one of `epoch`, as the writer of a
+// byte stream may do. A merge deletes its source, so the commits go on where they have stopped.
+Task<Result<void>> replace_sealed(store::StreamStore& streams, StreamName name, std::uint32_t epoch,
+                                  std::int64_t now_ms);
 
 // See workflow::Participant::end_scale().
 Task<Result<records::StreamRecord>> continue_roll(store::StreamStore& streams, StreamName name, store::StoredStream was,

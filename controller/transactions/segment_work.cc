@@ -63,7 +63,7 @@ Task<Result<void>> SegmentWork::merge(Batch batch) {
         request.sources = std::move(names.at(place));
         MR_CO_TRY(const wire::Message reply, co_await segments_.ask(target, std::move(request), deadline()));
         if (std::holds_alternative<wire::SegmentIsSealed>(reply))
-            co_return Error{ErrorCode::kSealed, "a client has sealed segment " + target + ". Seal the stream too"};
+            co_return Error{ErrorCode::kSealed, "a client has sealed segment " + target};
         const auto* const done = std::get_if<wire::SegmentsBatchMerged>(&reply);
         if (done == nullptr) co_return segments::refusal("merging into segment " + target, reply);
         std::int64_t& end = position[targets->segments[place].id];

@@ -676,17 +676,49 @@ TEST_F(Transacting, ASealFinishesCommitsAndAbortsTheRest) {
     EXPECT_EQ(status(fresh).value(), kOpen);
 }
 
-TEST_F(Transacting, ASegmentThatAClientHasSealedDoesNotBlockTheSeal) {
+class ClientSeals : public Transacting {
+protected:
+    // Does what the writer of a byte stream may do.
+    void seal_last_segment() {
+        const std::string segment = segment_name(stream_, description().segments.back().id);
+        controller::segments::WireSegments store{runtime_, nodes_->store_of(segment)};
+        EXPECT_TRUE(world_.run([&] { return store.seal(segment, Deadline::after(runtime_.clock, 5s)); }).ok());
+        world_.run([&] { return store.close(); });
+    }
+};
+
+TEST_F(ClientSeals, TearNoCommit) {
+    start();
+    for (int round = 1; round <= 2; ++round) {
+        const TransactionId id = filled();
+        seal_last_segment();
+        ASSERT_TRUE(commit(id));
+        EXPECT_EQ(after(15s, id), kCommitted);
+        EXPECT_EQ(bytes(), round * kBytes);
+        EXPECT_EQ(description().epoch, StreamEpoch{round});
+    }
+}
+
+TEST_F(ClientSeals, DoNotKeepACommitFromASealedStream) {
     start(1);
     const TransactionId id = filled();
-    const std::string segment = segment_name(stream_, SegmentId{0});
-    controller::segments::WireSegments store{runtime_, nodes_->store_of(segment)};
-    EXPECT_TRUE(world_.run([&] { return store.seal(segment, Deadline::after(runtime_.clock, 5s)); }).ok());
-    world_.run([&] { return store.close(); });
+    seal_last_segment();
     ASSERT_TRUE(commit(id));
     ASSERT_TRUE(world_.run([&] { return admin_->seal(stream_); }).ok());
-    EXPECT_EQ(status(id).value(), kAborted);
-    EXPECT_EQ(segments_of(id), 0);
+    EXPECT_EQ(status(id).value(), kCommitted);
+    EXPECT_EQ(bytes(), kBytes);
+    EXPECT_NE(begin().error().detail().find("sealed"), std::string::npos);
+}
+
+TEST_F(ClientSeals, DoNotStopARollThatKeepsTheSegment) {
+    start();
+    const TransactionId id = filled();
+    split_first();
+    seal_last_segment();
+    ASSERT_TRUE(commit(id));
+    EXPECT_EQ(after(30s, id), kCommitted);
+    EXPECT_EQ(bytes(), kBytes);
+    EXPECT_EQ(description().segments.size(), 3U);
 }
 
 // Each round kills all nodes a little later, until the work is over before the kill.
