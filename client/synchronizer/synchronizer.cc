@@ -113,7 +113,14 @@ private:
 
 Result<std::unique_ptr<StateSynchronizer>> make_synchronizer(ClientCore& client, const StreamName& stream,
                                                              SharedState& state) {
-    MR_TRY(const StreamConfig config, make_stream_manager(client)->configuration(stream));
+    const auto streams = make_stream_manager(client);
+    MR_TRY(const StreamConfig config, streams->configuration(stream));
+    MR_TRY(const std::string topic, streams->topic_name(stream));
+    if (!topic.empty()) {
+        return Error{
+            ErrorCode::kFailedPrecondition,
+            "stream " + stream.to_string() + " is a topic, which cannot hold a shared state. Use a plain stream"};
+    }
     if (config.scaling.by != ScalingPolicy::By::kHand || config.retention.by != RetentionPolicy::By::kNothing) {
         return Error{ErrorCode::kFailedPrecondition, "stream " + stream.to_string() +
                                                          " has a scaling or retention policy, which would destroy a "

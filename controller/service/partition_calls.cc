@@ -8,6 +8,7 @@
 
 #include "common/base/binary.h"
 #include "common/model/copy.h"
+#include "common/model/store_attributes.h"
 #include "common/runtime/at_once.h"
 #include "common/runtime/mutant.h"
 #include "common/telemetry/log.h"
@@ -28,6 +29,7 @@ namespace {
 
 constexpr std::size_t kListedPreludeSegments = 256;
 constexpr std::int64_t kSampledBytes = 16 * 1024;
+constexpr int kSampledStateEvents = 8;
 // After a change has made way for a commit's roll, the roll needs a moment to begin.
 constexpr std::chrono::seconds kPauseForRoll{1};
 
@@ -47,14 +49,40 @@ records::Topic partitioned(const StreamName& name, const StreamRecord& was, Stre
     return topic;
 }
 
-// A byte stream never scales, and its clients cannot follow a scale. Only its first bytes can tell it from others.
+// A state synchronizer's events begin with the kind 1 for a snapshot or 2 for updates, and the first is a snapshot.
+// Each later snapshot sets the segment's mark, so ordinary events that all begin with 1 do not count.
+Task<Result<bool>> holds_state(segments::Segments& stores, std::string segment, wire::StreamSegmentInfo info,
+                               Deadline deadline) {
+    MR_CO_TRY(const std::int64_t mark, co_await segments::attribute(stores, segment, mark_attribute(), deadline));
+    if (mark != wire::kNoAttributeValue) co_return true;
+    std::int64_t at = info.start_offset;
+    for (int index = 0; index < kSampledStateEvents && at < info.write_offset; ++index) {
+        MR_CO_TRY(const Bytes head, co_await segments::read(stores, segment, at, 12, deadline));
+        BigEndianReader in{head};
+        const std::int32_t type = in.i32();
+        const std::int64_t size = in.u32();
+        const std::int32_t kind = in.i32();
+        if (type != 0 || size < 4 || (kind != (index == 0 ? 1 : 2) && (index < 2 || kind != 1))) co_return false;
+        at += 8 + size;
+    }
+    co_return true;
+}
+
+// Byte streams and state synchronizers keep to one segment, so their clients cannot follow a scale. Only the first
+// bytes can tell such a stream from others.
 Task<Result<void>> check_holds_events(segments::Segments& stores, StreamName name, const StreamRecord& record,
                                       Deadline deadline) {
-    if (record.current().segments_size() > 1) co_return ok();
     const std::string segment = segment_name(name, store::to_segment(record.current().segments(0)).id);
     MR_CO_TRY(const wire::StreamSegmentInfo info, co_await segments::info(stores, segment, deadline));
     std::int64_t left = info.write_offset - info.start_offset;
     if (left == 0) co_return ok();
+    MR_CO_TRY(const bool is_state, co_await holds_state(stores, segment, info, deadline));
+    if (is_state) {
+        co_return Error{
+            ErrorCode::kFailedPrecondition,
+            "stream '" + name.to_string() + "' holds the state of a synchronizer, which cannot use a topic"};
+    }
+    if (record.current().segments_size() > 1) co_return ok();
     MR_CO_TRY(const Bytes sample, co_await segments::read(stores, segment, info.start_offset, kSampledBytes, deadline));
     for (std::size_t at = 0; left > 0 && (left < 8 || at + 8 <= sample.size());) {
         BigEndianReader in{sample.view().subspan(std::min(at, sample.size()))};

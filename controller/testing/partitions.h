@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "common/model/store_attributes.h"
 #include "controller/testing/topics.h"
 
 namespace millrace::controller {
@@ -19,8 +20,10 @@ inline void answer_about_segments(Cluster& cluster, char filling = '\0') {
         const auto& segment = found->second;
         if (std::holds_alternative<wire::GetStreamSegmentInfo>(asked))
             return wire::StreamSegmentInfo{0, name, true, segment.sealed, false, 5000, segment.length, segment.start};
-        if (std::holds_alternative<wire::GetSegmentAttribute>(asked))
-            return wire::SegmentAttribute{0, segment.options.partition.value().first_offset};
+        const auto* const attribute = std::get_if<wire::GetSegmentAttribute>(&asked);
+        if (attribute && attribute->attribute_id == mark_attribute())
+            return wire::SegmentAttribute{0, wire::kNoAttributeValue};
+        if (attribute) return wire::SegmentAttribute{0, segment.options.partition.value().first_offset};
         return wire::SegmentRead{name, segment.start, false, false, Bytes::copy_of(std::string(8, filling))};
     };
 }

@@ -61,6 +61,22 @@ TEST_F(Synchronizers, WaitForAChangeAcrossARestart) {
     EXPECT_EQ(me_->revision(), them_->revision());
 }
 
+TEST_F(Synchronizers, KeepTheirStreamFromBecomingATopic) {
+    for (int step = 0; step < 3; ++step) {
+        EXPECT_TRUE(fails(streams().set_partitions(stream_, 1), ErrorCode::kFailedPrecondition)) << step;
+        if (step == 1) me_->compact().value();
+        EXPECT_TRUE(*me_->update(Counter::increment));
+        if (step == 1) me_->compact().value();
+    }
+    // Ordinary events may begin like a snapshot.
+    recreate();
+    const auto writer = client_->create_writer(stream_).value();
+    for (int i = 0; i < 2; ++i) ASSERT_TRUE(writer->write("key", std::string{"\0\0\0\1event", 9}));
+    ASSERT_TRUE(writer->flush());
+    EXPECT_TRUE(streams().set_partitions(stream_, 1).ok());
+    EXPECT_TRUE(fails(client_->create_synchronizer(stream_, mine_), ErrorCode::kFailedPrecondition));
+}
+
 TEST_F(Synchronizers, Failures) {
     EXPECT_TRUE(fails(them_->update_unconditionally({std::string(8 << 20, 'x')}), ErrorCode::kTooLarge));
     ASSERT_TRUE(them_->update_unconditionally({"short"}));
