@@ -7,6 +7,7 @@
 
 #include "client/reader/event_reader.h"
 #include "client/reader/partition_starts.h"
+#include "client/streams/saved_position.h"
 #include "client/streams/segment_questions.h"
 #include "client/streams/stream_admin.h"
 #include "common/model/segment_words.h"
@@ -69,6 +70,10 @@ Task<Result<std::vector<BatchRange>>> find_batch_ranges(ClientCore& client, Stre
             SegmentQuestions own{client};
             (void)co_await own.sparse(stream, segment, begin, first, 1, wire::ReadForm::kStrict);
             is_missed = !wire::was_deleted_before(own.gap().deletion_note, options.from->partition_starts);
+        }
+        if (is_missed && !info) {
+            MR_CO_TRY(const bool is_finished, co_await ended_at(client, stream, segment, begin));
+            is_missed = !is_finished;
         }
         if (is_missed) {
             co_return Error{ErrorCode::kTruncated, "the position to begin at lies before the head: " +

@@ -252,6 +252,9 @@ Task<Result<SegmentFetcher::Fetched>> SegmentFetcher::segment_missing() {
         co_return Error{ErrorCode::kNotFound, "segment " + name_ + " is gone: stream " + stream_.to_string() +
                                                   " was deleted, and perhaps recreated"};
     }
+    const auto is_finished = co_await ended_at(context_.client_, stream_, segment_, position());
+    if (!is_finished) co_return co_await retry_after(is_finished.error(), "segment " + name_ + " is gone");
+    if (*is_finished) co_return take_data({}, true);
     retry_.worked();
     co_return Fetched{.truncated = Error{ErrorCode::kTruncated, "segment " + name_ + " was truncated away"},
                       .ended = true};

@@ -5,11 +5,14 @@
 #include <utility>
 #include <vector>
 
+#include "client/control/call_into.h"
 #include "client/reader/run_cutter.h"
 #include "client/streams/histories.h"
 #include "client/streams/segment_questions.h"
 #include "common/model/segment_words.h"
 #include "common/runtime/at_once.h"
+#include "proto/controller/controller.pb.h"
+#include "proto/controller/segment_facts.h"
 
 namespace millrace::client {
 
@@ -99,6 +102,20 @@ std::optional<std::int64_t> pass_events(ByteView bytes, std::int64_t at, std::in
         bytes = bytes.subspan(std::min(*whole, bytes.size()));
     }
     return at;
+}
+
+Task<Result<bool>> ended_at(ClientCore& client, StreamName stream, SegmentId segment, std::int64_t offset) {
+    namespace api = io::pravega::controller::stream::api::grpc::v1;
+    api::SegmentId request;
+    request.mutable_streaminfo()->set_scope(stream.scope);
+    request.mutable_streaminfo()->set_stream(stream.stream);
+    request.set_segmentid(segment.value);
+    proto::add_decimal(request, proto::kSegmentEndField);
+    api::SuccessorResponse reply;
+    ControllerClient& controller = client.controller;
+    MR_CO_TRY_VOID(
+        co_await call_into(controller, "getSegmentsImmediatelyFollowing", controller.normally(), request, reply));
+    co_return proto::added_decimal(reply, proto::kSegmentEndField) == offset;
 }
 
 Result<void> check_end(std::string_view what, const wire::StreamSegmentInfo& info, std::int64_t offset) {

@@ -28,6 +28,10 @@ enum class Standing : std::uint8_t {
 // followed by bytes that look like whole events; see event_begins_at().
 Task<Result<Standing>> find_saved_position(ClientCore& client, std::string what, Position position);
 
+// Whether a segment that a truncation has deleted is known to have ended at `offset`, so that a reader at that place
+// has missed nothing.
+Task<Result<bool>> ended_at(ClientCore& client, StreamName stream, SegmentId segment, std::int64_t offset);
+
 // Checks only that the segment reaches `offset`. A running reader needs no more.
 Result<void> check_end(std::string_view what, const wire::StreamSegmentInfo& info, std::int64_t offset);
 

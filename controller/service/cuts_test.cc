@@ -8,6 +8,7 @@
 #include <gtest/gtest.h>
 
 #include "controller/testing/cluster.h"
+#include "proto/controller/segment_facts.h"
 
 namespace millrace::controller {
 namespace {
@@ -70,6 +71,24 @@ TEST_F(CutCalls, TruncationDeletesWhatLiesBeforeTheCutAndNothingElse) {
     EXPECT_EQ(cluster.head(kCutStream), (Cluster::Offsets{{k4, 1000}, {k5, 0}}));
     EXPECT_EQ(cluster.remove(kCutStream), pb::DeleteStreamStatus::SUCCESS);
     EXPECT_TRUE(cluster.segments.segments.empty());
+}
+
+TEST_F(CutCalls, TruncationNotesWhereDeletedSegmentsEnded) {
+    const auto end_of = [this](std::int64_t segment) {
+        pb::SegmentId request = service::to_id(kCutStream, SegmentId{segment});
+        proto::add_decimal(request, proto::kSegmentEndField);
+        return proto::added_decimal(cluster.ask(&Service::get_successors, request), proto::kSegmentEndField);
+    };
+    cluster.segments.segments.at(segment_name(kCutStream, SegmentId{k2})).length = 0;
+    EXPECT_EQ(cluster.truncate(kCutStream, {{1, 500}, {k2, 0}, {k3, -1}}), Status::SUCCESS);
+    EXPECT_EQ(to_hex(as_bytes(cluster.metadata.peek(store::epoch_path(kCutStream, 0).bucket)->value)),
+              "01000000000000000000000000000003e8");
+    EXPECT_EQ(end_of(1), std::nullopt);
+    EXPECT_EQ(cluster.truncate(kCutStream, {{k4, 1000}, {k5, 0}}), Status::SUCCESS);
+    cluster.restart();
+    EXPECT_EQ(end_of(0), 1000);
+    EXPECT_EQ(end_of(k2), 0);
+    EXPECT_EQ(end_of(k4), std::nullopt);
 }
 
 TEST_F(CutCalls, TruncationNeverGoesBack) {

@@ -8,6 +8,7 @@
 #include "controller/store/cuts.h"
 #include "controller/store/records.h"
 #include "controller/time/seek.h"
+#include "proto/controller/segment_facts.h"
 
 namespace millrace::controller::service {
 
@@ -102,6 +103,10 @@ Task<Result<pb::SuccessorResponse>> Service::get_successors(pb::SegmentId reques
         auto& entry = *reply.add_segments();
         *entry.mutable_segment() = to_range(name, successor.segment);
         for (const SegmentId id : successor.predecessors) entry.add_value(id.value);
+    }
+    if (proto::added_decimal(request, proto::kSegmentEndField)) {
+        MR_CO_TRY(const auto end, co_await store_.noted_end(name, SegmentId{request.segmentid()}));
+        if (end) proto::add_decimal(reply, proto::kSegmentEndField, *end);
     }
     co_return reply;
 }

@@ -4,7 +4,9 @@
 #include <algorithm>
 #include <cmath>
 #include <set>
+#include <span>
 
+#include "common/base/binary.h"
 #include "common/base/error_reasons.h"
 #include "common/metadata/tree_rules.h"
 #include "controller/store/paths.h"
@@ -23,6 +25,19 @@ static_assert(std::size_t{kEpochsPerChunk + stream::kKeptEpochsMax / kEpochsPerC
 
 std::size_t weight_of(const records::EpochRecord& record) {
     return 8 + static_cast<std::size_t>(record.segments_size()) + static_cast<std::size_t>(record.sealed_size());
+}
+
+constexpr Feature kSegmentEnds{6};
+constexpr std::size_t kEndsKept = 1024;
+constexpr std::uint8_t kEndsVersion = 1;
+
+// Oldest first. A value of another version counts as empty, because a missing note only makes a reader report a gap.
+std::vector<std::pair<SegmentId, std::int64_t>> parse_ends(const std::string& value) {
+    std::vector<std::pair<SegmentId, std::int64_t>> ends;
+    BigEndianReader in{as_bytes(value)};
+    if (in.u8() != kEndsVersion) return ends;
+    while (in.remaining() >= 16) ends.push_back({SegmentId{in.i64()}, in.i64()});
+    return ends;
 }
 
 }  // namespace
@@ -124,6 +139,36 @@ Task<Result<StoredStream>> StreamStore::drop_chunk(StreamName name, StoredStream
     if (after.created != created || stored(after.record) != stored(now))
         co_return Error{ErrorCode::kVersionMismatch, "stream '" + name.to_string() + "' has changed"};
     co_return after;
+}
+
+Task<Result<void>> StreamStore::note_ends(StreamName name, metadata::ChangeId created,
+                                          std::map<SegmentId, std::int64_t> ends) {
+    if (ends.empty() || !allows(kSegmentEnds)) co_return ok();
+    const std::string path = epoch_path(name, 0).bucket;
+    MR_CO_TRY(const metadata::Check same, co_await same_node(name, stream_path(name).node, created));
+    MR_CO_TRY(const metadata::Node node, co_await metadata_.get(path));
+    auto all = parse_ends(node.value);
+    for (const auto& [id, end] : all) ends.erase(id);
+    if (ends.empty()) co_return ok();
+    all.insert(all.end(), ends.begin(), ends.end());
+    ByteBuffer value;
+    BigEndianWriter out{value};
+    out.u8(kEndsVersion);
+    for (const auto& [id, end] : std::span{all}.last(std::min(all.size(), std::max(kEndsKept, ends.size())))) {
+        out.i64(id.value);
+        out.i64(end);
+    }
+    std::vector<metadata::Operation> operations{same};
+    operations.emplace_back(metadata::Set{path, std::string{as_text(value)}, node.stat.version});
+    co_return co_await change(std::move(operations), Purpose::kMakesRoom);
+}
+
+Task<Result<std::optional<std::int64_t>>> StreamStore::noted_end(StreamName name, SegmentId segment) {
+    const auto node = co_await metadata_.get(epoch_path(name, 0).bucket, metadata::Freshness::kLatest);
+    if (!node && !node.error().is(ErrorCode::kNotFound)) co_return node.error();
+    std::optional<std::int64_t> found;
+    for (const auto& [id, end] : parse_ends(node ? node->value : "")) found = id == segment ? end : found;
+    co_return found;
 }
 
 Task<Result<void>> StreamStore::remove_history(StreamName name, metadata::ChangeId created) {

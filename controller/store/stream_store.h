@@ -11,6 +11,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -155,6 +156,12 @@ public:
     // numbers tell the stream from earlier ones of its name. Errors: as for update().
     // REQUIRES: the current epoch lies in a later chunk.
     Task<Result<StoredStream>> drop_chunk(StreamName name, StoredStream was);
+
+    // Notes the lengths of segments that a truncation is about to delete, so that a reader can tell whether it has
+    // missed anything. The oldest notes make way. Errors: as for update().
+    Task<Result<void>> note_ends(StreamName name, metadata::ChangeId created, std::map<SegmentId, std::int64_t> ends);
+    // Returns nothing if the segment has no such note.
+    Task<Result<std::optional<std::int64_t>>> noted_end(StreamName name, SegmentId segment);
 
     // Removes the history of a stream that is being deleted.
     Task<Result<void>> remove_history(StreamName name, metadata::ChangeId created);

@@ -25,6 +25,8 @@ namespace {
 constexpr std::chrono::seconds kSegmentCallTimeout{30};
 // A broken connection fails all its calls. Retry each call on a new connection before retrying the whole step.
 constexpr int kSegmentCallAttempts = 3;
+// With one more epoch, the lengths of this many deleted segments still fit into one node.
+constexpr std::size_t kMeasuredEnds = 10'000;
 
 using Intent = store::StreamStore::Intent;
 using records::StreamRecord;
@@ -249,7 +251,7 @@ Task<Result<Progress>> Steps::truncate(StreamName name, store::StoredStream stre
     if (stream.record.has_topic()) MR_CO_TRY_VOID(co_await cut_partitions(name, stream.record));
     MR_CO_TRY_VOID(co_await truncate_segments(name, stream.created, head));
     MR_CO_TRY(const std::int32_t first, co_await store::epoch_reached(store_, name, shared, before));
-    for (std::int32_t epoch = first; epoch <= head.last_epoch().number(); ++epoch) {
+    const auto passed_in = [&](std::int32_t epoch) -> Task<Result<std::vector<SegmentId>>> {
         MR_CO_TRY(const std::vector<stream::Segment> created,
                   co_await store::segments_met(store_, name, shared, first, epoch));
         std::vector<SegmentId> behind;
@@ -257,6 +259,24 @@ Task<Result<Progress>> Steps::truncate(StreamName name, store::StoredStream stre
             const bool gone = before.reading(segment) == stream::Reading::kDone;
             if (!gone && head.reading(segment) == stream::Reading::kDone) behind.push_back(segment.id);
         }
+        co_return behind;
+    };
+    std::map<SegmentId, std::int64_t> ends;
+    const auto measure = [&](SegmentId id) -> Task<Result<void>> {
+        const auto end =
+            co_await segments_.length(segment_name(name, id), Deadline::after(runtime_.clock, kSegmentCallTimeout));
+        if (end) ends.emplace(id, *end);
+        co_return end || end.error().is(ErrorCode::kNotFound) ? ok() : end.error();
+    };
+    // A reader that has passed a long chain of segments without a loss is rare, so the newest ones come first.
+    for (std::int32_t epoch = head.last_epoch().number(); epoch >= first && ends.size() < kMeasuredEnds; --epoch) {
+        MR_CO_TRY(std::vector<SegmentId> behind, co_await passed_in(epoch));
+        MR_CO_TRY_VOID(co_await for_each_at_once(std::move(behind), measure));
+    }
+    if (const Result<void> noted = co_await store_.note_ends(name, stream.created, std::move(ends)); !noted)
+        co_return moved_on(noted, Progress::more());
+    for (std::int32_t epoch = first; epoch <= head.last_epoch().number(); ++epoch) {
+        MR_CO_TRY(std::vector<SegmentId> behind, co_await passed_in(epoch));
         MR_CO_TRY_VOID(co_await delete_segments(name, stream.created, std::move(behind)));
     }
     Result<store::StoredStream> shed = co_await shedding_.shed(name, std::move(stream));

@@ -326,7 +326,9 @@ Task<Result<void>> Cursor::leave(SegmentId segment) {
         if (successors.empty()) {
             co_return Error{ErrorCode::kNotFound, "stream " + position_.stream.to_string() + " was deleted"};
         }
-        truncated_ = true;
+        MR_CO_TRY(const bool is_finished,
+                  co_await client::ended_at(client_, position_.stream, segment, position_.offsets.at(segment)));
+        if (!is_finished) truncated_ = true;
     }
     reading_.erase(segment);
     std::vector<client::SegmentGraph::Next> next;

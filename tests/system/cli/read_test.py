@@ -78,6 +78,26 @@ class ReadTest(SystemTest):
             page = json.loads(self.standalone.get(f"/api/v1/streams/s/t/page?from={start}")[1])
             self.assertEqual((len(page["events"]), page["truncated"]), (1, is_told))
 
+    def test_a_reader_at_the_end_of_a_deleted_segment_has_missed_nothing(self):
+        self.write(b"one\ntwo\n")
+        self.done(self.cli("read", "s/t", "--count", "1", "--save-position", self.place))
+        early = self.position()
+        for first in (("--save-position", self.place), ("--group", "g"), ("--bookmark", "b")):
+            self.done(self.cli("read", "s/t", *first))
+        # The second truncation deletes an empty segment.
+        for sealed in ("0.0", "1.1"):
+            self.done(self.cli("stream", "scale", "s/t", "--seal", sealed, "--ranges", "0-1"))
+            self.done(self.cli("stream", "truncate", "s/t", "--at", "tail"))
+        self.write(b"three\n")
+        self.standalone.kill()
+        self.standalone.start()
+        for way in (("--from", "@" + self.place), ("--group", "g"), ("--bookmark", "b")):
+            self.assertEqual(self.done(self.cli("read", "s/t", *way)).out, b"three\n")
+        self.refused(self.cli("read", "s/t", "--from", early), 1, "deleted before this command read them")
+        for start, is_told in ((self.position(), False), (early, True)):
+            page = json.loads(self.standalone.get(f"/api/v1/streams/s/t/page?from={start}")[1])
+            self.assertEqual((len(page["events"]), page["truncated"]), (1, is_told))
+
     def test_a_position_that_does_not_fit_is_refused_with_a_way_to_go_on(self):
         self.write(b"one\n" * 3)  # of 11 bytes each
         for offset, why in (

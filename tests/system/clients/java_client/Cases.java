@@ -306,6 +306,16 @@ final class Cases {
             refused(Code.TRUNCATED, () -> reader.next(Driver.PATIENCE));
             equal(List.of(""), take(reader, 1));
         }
+        Position end = streams.tail(stream);
+        rescale(1);
+        writer.write(bytes("next")).join();
+        streams.truncate(Position.parse(stream + ":1.1@0"));
+        equal(1, segments.between(end, streams.tail(stream)).size());
+        try (EventReader finished = client.reader(end);
+                EventReader behind = client.reader(Position.parse(stream + ":0.0@100008"))) {
+            equal(List.of("next"), take(finished, 1));
+            refused(Code.TRUNCATED, () -> behind.next(Driver.PATIENCE));
+        }
         Position old = streams.tail(stream);
         streams.seal(stream);
         streams.delete(stream);

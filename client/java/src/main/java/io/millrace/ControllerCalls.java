@@ -15,6 +15,8 @@ import java.util.concurrent.CompletableFuture;
 
 /** The questions about a stream's segments that several parts of the client ask. */
 final class ControllerCalls {
+    private static final int SEGMENT_END_FIELD = 1051;
+
     private final Controllers controllers;
     private final Limiter limiter;
     /** Each of a merge's thousands of predecessors gets the list of them all, so they share one copy. */
@@ -104,6 +106,16 @@ final class ControllerCalls {
             }
             return new Position(stream, offsets);
         });
+    }
+
+    /** Whether a segment that a truncation has deleted is known to have ended at this offset. */
+    CompletableFuture<Boolean> endedAt(StreamName stream, SegmentId segment, long offset) {
+        return limiter.run(() -> controllers.call(
+                "getSegmentsImmediatelyFollowing",
+                Messages.withText(Messages.segment(stream, segment), SEGMENT_END_FIELD, "0"),
+                Pb.SuccessorResponse.parser(),
+                controllers.normally,
+                reply -> Messages.addedText(reply, SEGMENT_END_FIELD).equals(Long.toString(offset))));
     }
 
     /** Sorted by keys; empty if the segment is current or ended with its stream. */

@@ -2,14 +2,12 @@
 package io.millrace;
 
 import com.google.protobuf.CodedInputStream;
-import com.google.protobuf.CodedOutputStream;
 import com.google.protobuf.MessageLite;
 import com.google.protobuf.WireFormat;
 import io.millrace.MillraceException.Code;
 import io.millrace.proto.Past;
 import io.millrace.proto.Pb;
 import java.io.IOException;
-import java.io.UncheckedIOException;
 import java.util.List;
 import java.util.Map;
 import java.util.NavigableMap;
@@ -28,13 +26,7 @@ record Histories(int current, List<Past.EndedHistory> ended) {
 
     /** The request of getStreamConfiguration. Pravega skips the added field. */
     static MessageLite request(StreamName stream) {
-        byte[] field = new byte[CodedOutputStream.computeStringSize(FIELD, "")];
-        try {
-            CodedOutputStream.newInstance(field).writeString(FIELD, "");
-            return Messages.stream(stream).toBuilder().mergeFrom(field).build();
-        } catch (IOException impossible) {
-            throw new UncheckedIOException(impossible);
-        }
+        return Messages.withText(Messages.stream(stream), FIELD, "");
     }
 
     static Histories of(Pb.StreamConfig reply) {

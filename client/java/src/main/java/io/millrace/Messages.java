@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.millrace;
 
+import com.google.protobuf.CodedInputStream;
 import com.google.protobuf.CodedOutputStream;
 import com.google.protobuf.MessageLite;
+import com.google.protobuf.WireFormat;
 import io.millrace.MillraceException.Code;
 import io.millrace.proto.Pb;
 import java.io.IOException;
@@ -116,6 +118,31 @@ final class Messages {
         } catch (IOException impossible) {
             throw new UncheckedIOException(impossible);
         }
+    }
+
+    /** Adds a field that the protocol's own definition lacks. Pravega skips it. */
+    static MessageLite withText(MessageLite request, int number, String text) {
+        byte[] field = new byte[CodedOutputStream.computeStringSize(number, text)];
+        try {
+            CodedOutputStream.newInstance(field).writeString(number, text);
+            return request.toBuilder().mergeFrom(field).build();
+        } catch (IOException impossible) {
+            throw new UncheckedIOException(impossible);
+        }
+    }
+
+    /** Returns the text of such a field, which is empty if the reply lacks it. */
+    static String addedText(MessageLite reply, int number) {
+        CodedInputStream in = CodedInputStream.newInstance(reply.toByteArray());
+        try {
+            for (int tag = in.readTag(); tag != 0; tag = in.readTag()) {
+                if (WireFormat.getTagFieldNumber(tag) == number) return in.readString();
+                in.skipField(tag);
+            }
+        } catch (IOException malformed) {
+            throw Wire.malformed("a malformed field " + number);
+        }
+        return "";
     }
 
     /** Makes the controller refuse an update unless this configuration is still in force. Pravega skips the field. */

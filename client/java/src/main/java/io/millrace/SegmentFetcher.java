@@ -217,15 +217,22 @@ final class SegmentFetcher {
     /** A missing segment with successors was truncated as a whole. One without belongs to a deleted stream. */
     private CompletableFuture<Optional<SegmentReader.Item>> explainGone() {
         return ControllerCalls.ifFound(core.successors(key.stream(), span.segment(), () -> stopped))
-                .thenApply(successors -> {
+                .thenCompose(successors -> {
                     if (successors.orElse(List.of()).isEmpty()) {
                         throw new MillraceException(
                                 Code.NOT_FOUND,
                                 "segment " + name + " is gone: its stream was deleted, and perhaps created again");
                     }
-                    ended = true;
                     offset -= cutter.pendingPositions();
                     cutter = new EventCutter();
+                    return retry.run(
+                            "asking for the end of " + name,
+                            () -> stopped,
+                            () -> core.calls.endedAt(key.stream(), span.segment(), offset));
+                })
+                .thenApply(missedNothing -> {
+                    ended = true;
+                    if (missedNothing) return Optional.empty();
                     return Optional.of(new SegmentReader.Gap(span.segment(), offset));
                 });
     }

@@ -8,10 +8,12 @@ import java.util.ArrayList;
 import java.util.Collection;
 import java.util.Comparator;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.BooleanSupplier;
@@ -186,7 +188,7 @@ public final class Segments {
                                 <= Math.max(0, from.getOrDefault(all.segment().value(), 0L))
                         ? CompletableFuture.completedFuture(all)
                         : withCleaned(stream, all));
-        boolean complete = stored.size() == ids.size();
+        boolean complete = true;
         List<SegmentSpan> spans = new ArrayList<>();
         for (SegmentSpan all : stored) {
             long begin = Math.max(0, from.getOrDefault(all.segment().value(), 0L));
@@ -195,7 +197,13 @@ public final class Segments {
             begin = Math.max(begin, all.begin());
             if (begin < end) spans.add(new SegmentSpan(all.segment(), begin, end));
         }
-        if (complete || mayLack.getAsBoolean()) return spans;
+        if (complete && stored.size() == ids.size() || mayLack.getAsBoolean()) return spans;
+        Set<SegmentId> gone = new HashSet<>(ids);
+        stored.forEach(span -> gone.remove(span.segment()));
+        List<Boolean> finished = core.loop.awaitEach(
+                List.copyOf(gone),
+                id -> core.calls.endedAt(stream, id, Math.max(0, from.getOrDefault(id.value(), 0L))));
+        if (complete && !finished.contains(false)) return spans;
         throw new MillraceException(
                 Code.TRUNCATED, "the position to begin at lies before the head of stream " + stream);
     }

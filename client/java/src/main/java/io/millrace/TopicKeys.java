@@ -56,16 +56,7 @@ record TopicKeys(boolean isTopic, boolean changing, boolean converts, int epoch,
 
     /** Returns the topic's exact name, which is empty for another stream. */
     static String nameIn(Pb.StreamConfig config) {
-        CodedInputStream in = CodedInputStream.newInstance(config.toByteArray());
-        try {
-            for (int tag = in.readTag(); tag != 0; tag = in.readTag()) {
-                if (WireFormat.getTagFieldNumber(tag) == NAME_FIELD) return in.readString();
-                in.skipField(tag);
-            }
-        } catch (IOException malformed) {
-            throw Wire.malformed("a malformed configuration");
-        }
-        return "";
+        return Messages.addedText(config, NAME_FIELD);
     }
 
     /** Puts "MRKH" into a writer's id, which tells the store that the writer follows a topic's hash. */
