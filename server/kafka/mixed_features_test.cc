@@ -450,8 +450,7 @@ private:
         for (const Error& error : read.errors) {
             EXPECT_TRUE(error.is(ErrorCode::kTruncated)) << error.to_string();
             follower_->was_told = true;
-            // Nothing shows how long a deleted segment was, so a reader at its end gets the error too.
-            if (!error.detail().ends_with("was truncated away")) follower_->error = error.detail();
+            follower_->error = error.detail();
         }
         if (to_tail) check_follower(*std::exchange(follower_, {}));
     }
