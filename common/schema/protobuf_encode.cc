@@ -3,14 +3,13 @@
 // Builds a Protobuf message from JSON. Both dialects take Protobuf's own JSON, and a well-known type as an object with
 // its fields. They differ only where a text has both readings: the plain dialect then takes the one that it prints.
 #include <memory>
+#include <utility>
 
 #include "common/base/base64.h"
-#include "common/schema/protobuf_values.h"
+#include "common/schema/protobuf_writer.h"
 
 namespace millrace::schema::protobuf {
 namespace {
-
-using FieldInfo = gpb::FieldDescriptor;
 
 // Printing a name, a number or a symbol takes fewer steps than this.
 constexpr std::size_t kValueSteps = 8 * kTypeNameBytesMax;
@@ -36,14 +35,17 @@ std::optional<std::int32_t> take_nanos(std::string& text) {
 
 class MessageFiller {
 public:
-    MessageFiller(const Codec& codec, Walk& walk)
-        : codec_{codec}, native_{codec.dialect == Dialect::kNative}, walk_{walk} {}
+    MessageFiller(const Codec& codec, Walk& walk, std::string& out)
+        : codec_{codec}, native_{codec.dialect == Dialect::kNative}, walk_{walk}, out_{out} {}
 
-    // Builds a message and appends its bytes. `ignored` is a member that names no field.
-    bool write(const gpb::Descriptor& type, const Json& value, const Json* ignored, std::string& out) {
+    // Appends a message. `ignored` is a member that names no field.
+    bool write(const gpb::Descriptor& type, const Json& value, const Json* ignored) {
+        const std::size_t begin = out_.size();
+        const bool outer_is_complete = std::exchange(is_complete_, true);
+        if (!write_inner(type, value, ignored)) return false;
+        if (std::exchange(is_complete_, outer_is_complete)) return true;
         const std::unique_ptr<gpb::Message> message{codec_.factory.GetPrototype(&type)->New()};
-        if (!fill(*message, value, ignored)) return false;
-        if (message->IsInitialized()) return message->AppendPartialToString(&out);
+        if (message->ParsePartialFromString(out_.substr(begin)) && message->IsInitialized()) return true;
         return walk_.fail("required fields are missing: " + shown(message->InitializationErrorString()));
     }
 
@@ -54,8 +56,15 @@ private:
     // How to read a Struct, a ListValue or a Value. The outermost one decides for all that it contains.
     enum class Reading : std::uint8_t { kOpen, kFields, kContent };
 
-    bool fill(gpb::Message& message, const Json& value, const Json* ignored = nullptr) {
-        const gpb::Descriptor& type = *message.GetDescriptor();
+    bool write_inner(const gpb::Descriptor& type, const Json& value, const Json* ignored = nullptr) {
+        MessageWriter message{type, out_};
+        if (!fill(message, value, ignored)) return false;
+        if (!message.finish()) is_complete_ = false;
+        return true;
+    }
+
+    bool fill(MessageWriter& message, const Json& value, const Json* ignored) {
+        const gpb::Descriptor& type = message.type;
         if (!pay_for(type, walk_)) return false;
         print_steps_ += kValueSteps;
         for (int i = 0; i < type.field_count(); ++i) {
@@ -79,12 +88,13 @@ private:
         return fill_members(message, value, ignored);
     }
 
-    bool fill_members(gpb::Message& message, const Json& value, const Json* ignored = nullptr) {
-        const gpb::Descriptor& type = *message.GetDescriptor();
+    bool fill_members(MessageWriter& message, const Json& value, const Json* ignored = nullptr) {
+        const gpb::Descriptor& type = message.type;
         if (!value.is(Json::Kind::kObject)) return mismatch(type.full_name(), value);
         for (const Json& member : value.items) {
             if (&member == ignored) continue;
-            const FieldInfo* const field = field_named(type, member.key);
+            const FieldInfo* const field =
+                field_named(type, member.key, static_cast<int>(&member - value.items.data()));
             const bool filled = field != nullptr ? fill_field(message, field, member)
                                                  : walk_.fail(type.full_name() + " has no such field");
             if (!filled) return walk_.in_field(member.key);
@@ -92,8 +102,10 @@ private:
         return true;
     }
 
-    const FieldInfo* field_named(const gpb::Descriptor& type, const std::string& key) {
-        const FieldInfo* field = type.FindFieldByName(key);
+    const FieldInfo* field_named(const gpb::Descriptor& type, const std::string& key, int position) {
+        // Most programs print the fields in the schema's order, which saves the search.
+        const bool is_in_order = position < type.field_count() && type.field(position)->name() == key;
+        const FieldInfo* field = is_in_order ? type.field(position) : type.FindFieldByName(key);
         if (field == nullptr) field = type.FindFieldByCamelcaseName(key);
         if (field != nullptr && (!native_ || field->json_name() == key)) return field;
         if (!walk_.spend(static_cast<std::size_t>(type.field_count()))) return nullptr;
@@ -111,7 +123,7 @@ private:
         return walk_.fail("expected " + wanted + ", found " + value.described());
     }
 
-    bool fill_untyped(gpb::Message& message, WellKnown kind, const Json& value) {
+    bool fill_untyped(MessageWriter& message, WellKnown kind, const Json& value) {
         if (reading_ == Reading::kFields) {
             // A Value without a kind is invalid, so {} is an empty Struct.
             return (kind != WellKnown::kValue || !value.items.empty()) && fill_members(message, value);
@@ -123,7 +135,7 @@ private:
             filled = fill_untyped(message, kind, value);
         }
         if (!filled) {
-            message.Clear();
+            message.clear();
             reading_ = Reading::kContent;
             filled = fill_content(message, kind, value);
         }
@@ -131,8 +143,8 @@ private:
         return filled;
     }
 
-    bool fill_content(gpb::Message& message, WellKnown kind, const Json& value) {
-        const gpb::Descriptor& type = *message.GetDescriptor();
+    bool fill_content(MessageWriter& message, WellKnown kind, const Json& value) {
+        const gpb::Descriptor& type = message.type;
         if (kind != WellKnown::kValue) return fill_items(message, type.field(0), value);
         // These have the order of Json::Kind.
         static constexpr const char* kFields[] = {"null_value",   "bool_value", "number_value",
@@ -140,13 +152,13 @@ private:
         return add(message, type.FindFieldByName(kFields[static_cast<std::size_t>(value.kind)]), value);
     }
 
-    static bool set_time(gpb::Message& time, std::int64_t seconds, std::int32_t nanos) {
-        time.GetReflection()->SetInt64(&time, time.GetDescriptor()->field(0), seconds);
-        time.GetReflection()->SetInt32(&time, time.GetDescriptor()->field(1), nanos);
+    static bool set_time(MessageWriter& time, std::int64_t seconds, std::int32_t nanos) {
+        time.put(time.type.field(0), seconds);
+        time.put(time.type.field(1), nanos);
         return true;
     }
 
-    bool fill_time(gpb::Message& time, const Json& value) {
+    bool fill_time(MessageWriter& time, const Json& value) {
         if (const std::optional<Instant> instant = instant_in(value.text)) {
             return set_time(time, instant->seconds, instant->nanos);
         }
@@ -155,7 +167,7 @@ private:
                           (why.empty() ? "" : ": " + why));
     }
 
-    bool fill_duration(gpb::Message& duration, const Json& value) {
+    bool fill_duration(MessageWriter& duration, const Json& value) {
         std::string text = value.text;
         const std::optional<std::int32_t> nanos = take_nanos(text);
         const auto seconds = text.ends_with('s') && value.text.find('.') != 0
@@ -167,7 +179,7 @@ private:
         return set_time(duration, *seconds, text.starts_with('-') ? -*nanos : *nanos);
     }
 
-    bool fill_mask(gpb::Message& mask, const Json& value) {
+    bool fill_mask(MessageWriter& mask, const Json& value) {
         for (const std::string_view given : split(value.text, ",")) {
             std::string path;
             for (const char c : given) {
@@ -175,12 +187,12 @@ private:
                 if (capital) path += '_';
                 path += capital ? static_cast<char>(c - 'A' + 'a') : c;
             }
-            if (!walk_.spend(32) || !add(mask, mask.GetDescriptor()->field(0), string_value(path))) return false;
+            if (!walk_.spend(32) || !add(mask, mask.type.field(0), string_value(path))) return false;
         }
         return true;
     }
 
-    bool fill_any(gpb::Message& any, const Json& value) {
+    bool fill_any(MessageWriter& any, const Json& value) {
         const std::string url{value.string_at("@type")};
         const gpb::Descriptor* const type = codec_.packed_type(url);
         if (type == nullptr) {
@@ -194,51 +206,52 @@ private:
         if (wrapped && (content == nullptr || value.items.size() != 2)) {
             return walk_.fail("an Any with a " + type->full_name() + " needs just the members @type and value");
         }
-        std::string bytes;
-        if (!walk_.descend([&] { return write(*type, wrapped ? *content : value, value.find("@type"), bytes); })) {
-            return false;
-        }
+        const std::size_t begin = out_.size();
+        if (!walk_.descend([&] { return write(*type, wrapped ? *content : value, value.find("@type")); })) return false;
+        const std::string bytes = out_.substr(begin);
+        any.clear();
         print_steps_ += 4 * (url.size() + bytes.size());
-        if (!walk_.spend(bytes.size())) return false;
-        any.GetReflection()->SetString(&any, any.GetDescriptor()->field(0), url);
-        any.GetReflection()->SetString(&any, any.GetDescriptor()->field(1), std::move(bytes));
-        return true;
+        any.put(any.type.field(0), url);
+        any.put(any.type.field(1), bytes);
+        return walk_.spend(bytes.size());
     }
 
-    bool fill_field(gpb::Message& message, const FieldInfo* field, const Json& value) {
+    bool fill_field(MessageWriter& message, const FieldInfo* field, const Json& value) {
         if (value.is(Json::Kind::kNull)) {
             // The plain dialect prints null for a field that is not set.
             const bool holds_null = is_null_value(*field) ||
                                     (field->message_type() && well_known(*field->message_type()) == WellKnown::kValue);
             if (!native_ || !holds_null || field->is_repeated()) return true;
         }
-        const gpb::OneofDescriptor* const oneof = field->real_containing_oneof();
-        if (oneof != nullptr && message.GetReflection()->HasOneof(message, oneof)) {
-            return walk_.fail("another field of the oneof " + oneof->name() + " is set too");
-        }
+        if (!message.begin_field(field))
+            return walk_.fail("another field of the oneof " + field->containing_oneof()->name() + " is set too");
         print_steps_ += kValueSteps + field->full_name().size();
         return field->is_repeated() ? fill_items(message, field, value) : add(message, field, value);
     }
 
-    bool fill_items(gpb::Message& message, const FieldInfo* field, const Json& value) {
+    bool fill_items(MessageWriter& message, const FieldInfo* field, const Json& value) {
         if (!value.is(field->is_map() ? Json::Kind::kObject : Json::Kind::kArray)) {
             return mismatch(field->is_map() ? "an object" : "an array", value);
         }
-        for (std::size_t i = 0; i < value.items.size(); ++i) {
-            const Json& item = value.items[i];
-            if (!field->is_map()) {
-                if (!add(message, field, item)) return walk_.in_item(i);
-                continue;
+        const auto add_all = [&] {
+            for (std::size_t i = 0; i < value.items.size(); ++i) {
+                const Json& item = value.items[i];
+                if (field->is_map() && !add_entry(message, field, item)) return walk_.in_field(item.key);
+                if (!field->is_map() && !add(message, field, item)) return walk_.in_item(i);
             }
-            gpb::Message& entry = *message.GetReflection()->AddMessage(&message, field);
-            const gpb::Descriptor& type = *entry.GetDescriptor();
-            // The decoder counts an entry as a level.
-            const bool filled = walk_.descend([&] {
-                return add(entry, type.map_key(), string_value(item.key)) && add(entry, type.map_value(), item);
-            });
-            if (!filled) return walk_.in_field(item.key);
-        }
-        return true;
+            return true;
+        };
+        return field->is_packed() && !value.items.empty() ? message.put_sized(field, add_all) : add_all();
+    }
+
+    bool add_entry(MessageWriter& message, const FieldInfo* field, const Json& item) {
+        const gpb::Descriptor& type = *field->message_type();
+        const auto add_both = [&] {
+            MessageWriter entry{type, out_};
+            return add(entry, type.map_key(), string_value(item.key)) && add(entry, type.map_value(), item);
+        };
+        // The decoder counts an entry as a level.
+        return walk_.descend([&] { return message.put_sized(field, add_both); });
     }
 
     static std::optional<int> enum_number(const FieldInfo* field, const Json& value) {
@@ -248,9 +261,7 @@ private:
         return number && (is_open || field->enum_type()->FindValueByNumber(*number)) ? number : std::nullopt;
     }
 
-    static std::optional<std::string> bytes_of(const FieldInfo* field, const Json& value) {
-        if (!value.is(Json::Kind::kString)) return std::nullopt;
-        if (field->type() != FieldInfo::TYPE_BYTES) return value.text;
+    static std::optional<std::string> bytes_of(const Json& value) {
         if (auto bytes = from_base64(value.text)) return bytes;
         // Protobuf's JSON allows both alphabets, with or without padding.
         std::string text = value.text;
@@ -260,50 +271,49 @@ private:
     }
 
     // Like Protobuf's own JSON, this takes numbers in quotes too.
-    bool add(gpb::Message& message, const FieldInfo* field, const Json& value) {
-        const gpb::Reflection& access = *message.GetReflection();
-        const bool repeated = field->is_repeated();
+    bool add(MessageWriter& message, const FieldInfo* field, const Json& value) {
         print_steps_ += kValueSteps + 8 * value.text.size();
-        const auto put = [&](const auto& parsed, auto set, auto append) {
+        const auto put = [&](const auto& parsed) {
             if (!parsed)
                 return mismatch(field->enum_type() ? field->enum_type()->full_name() : field->type_name(), value);
-            (access.*(repeated ? append : set))(&message, field, *parsed);
+            message.put(field, *parsed);
             return true;
         };
-#define MR_PUT(Kind, parsed) put(parsed, &gpb::Reflection::Set##Kind, &gpb::Reflection::Add##Kind)
         switch (field->cpp_type()) {
             case FieldInfo::CPPTYPE_INT32:
-                return MR_PUT(Int32, integer_in<std::int32_t>(value.text));
+                return put(integer_in<std::int32_t>(value.text));
             case FieldInfo::CPPTYPE_INT64:
-                return MR_PUT(Int64, integer_in<std::int64_t>(value.text));
+                return put(integer_in<std::int64_t>(value.text));
             case FieldInfo::CPPTYPE_UINT32:
-                return MR_PUT(UInt32, integer_in<std::uint32_t>(value.text));
+                return put(integer_in<std::uint32_t>(value.text));
             case FieldInfo::CPPTYPE_UINT64:
-                return MR_PUT(UInt64, integer_in<std::uint64_t>(value.text));
+                return put(integer_in<std::uint64_t>(value.text));
             case FieldInfo::CPPTYPE_DOUBLE:
-                return MR_PUT(Double, double_in(value));
+                return put(double_in(value));
             case FieldInfo::CPPTYPE_FLOAT:
-                return MR_PUT(Float, float_in(value));
+                return put(float_in(value));
             case FieldInfo::CPPTYPE_BOOL:
                 if (value.text != "true" && value.text != "false") return mismatch("bool", value);
-                return MR_PUT(Bool, std::optional{value.text == "true"});
+                return put(std::optional{value.text == "true"});
             case FieldInfo::CPPTYPE_ENUM:
-                if (value.is(Json::Kind::kNull) && is_null_value(*field)) return MR_PUT(EnumValue, std::optional{0});
-                return MR_PUT(EnumValue, enum_number(field, value));
+                if (value.is(Json::Kind::kNull) && is_null_value(*field)) return put(std::optional{0});
+                return put(enum_number(field, value));
             case FieldInfo::CPPTYPE_STRING:
-                return MR_PUT(String, bytes_of(field, value));
+                if (!value.is(Json::Kind::kString)) return mismatch(field->type_name(), value);
+                return field->type() == FieldInfo::TYPE_BYTES ? put(bytes_of(value)) : put(&value.text);
             case FieldInfo::CPPTYPE_MESSAGE:
                 break;
         }
-#undef MR_PUT
         if (field->type() == FieldInfo::TYPE_GROUP) return walk_.fail("groups are not supported");
-        gpb::Message& inner = *(repeated ? access.AddMessage(&message, field) : access.MutableMessage(&message, field));
-        return walk_.descend([&] { return fill(inner, value); });
+        const auto add_inner = [&] { return write_inner(*field->message_type(), value); };
+        return walk_.descend([&] { return message.put_sized(field, add_inner); });
     }
 
     const Codec& codec_;
     const bool native_;
     Walk& walk_;
+    std::string& out_;
+    bool is_complete_ = true;  // no required field is missing
     Reading reading_ = Reading::kOpen;
     std::size_t print_steps_ = 0;
 };
@@ -313,9 +323,12 @@ private:
 Result<void> Codec::encode(const gpb::Descriptor& type, const Json& value, const Json* ignored,
                            std::string& out) const {
     Walk walk{message_steps_for(value.size())};
-    MessageFiller filler{*this, walk};
+    MessageFiller filler{*this, walk, out};
     const std::size_t before = out.size();
-    if (!filler.write(type, value, ignored, out)) return walk.error();
+    if (!filler.write(type, value, ignored)) {
+        out.resize(before);
+        return walk.error();
+    }
     const std::string_view bytes = std::string_view{out}.substr(before);
     if (filler.print_steps() <= message_steps_for(bytes.size()) || bytes.size() > kEncodedEventBytesMax) return ok();
     for (const Dialect printed : {Dialect::kPlain, Dialect::kNative}) {

@@ -161,6 +161,31 @@ TEST(ProtobufValues, TakesAndPrintsProtobufsOwnJson) {
     }
 }
 
+TEST(ProtobufValues, WritesTheCanonicalBytes) {
+    using namespace std::string_literals;
+    const Trial trial{proto3(R"(message M {
+        int32 a_b = 1; sint32 s = 2; repeated sfixed32 list = 3; M inner = 4; map<string, int32> counts = 5;
+        optional bool flag = 6; float real = 7; string text = 8; })")};
+    const std::string text(200, 'x');
+    for (const auto& [json, bytes] : std::vector<std::pair<std::string, std::string>>{
+             {R"({"a_b":0,"list":[],"real":0,"text":""})", ""},
+             {R"({"flag":false,"s":-2,"a_b":-1})", "\x08" + std::string(9, '\xff') + "\x01\x10\x03\x30\0"s},
+             {R"({"a_b":1,"s":1,"aB":0})", "\x10\x02"},
+             {R"({"list":[0,-2],"real":-0.0})", "\x1a\x08\0\0\0\0\xfe\xff\xff\xff\x3d\0\0\0\x80"s},
+             {R"({"counts":{"":0},"inner":{}})", "\x22\0\x2a\x04\x0a\0\x10\0"s},
+             {R"({"inner":{"text":")" + text + R"(","s":1}})", "\x22\xcd\x01\x10\x02\x42\xc8\x01" + text}}) {
+        // The first byte says which message of the file follows.
+        EXPECT_EQ(trial.body(json).value(), '\0' + bytes) << json;
+    }
+}
+
+TEST(ProtobufValues, NamesTheRequiredFieldsThatAreMissing) {
+    const Trial trial{
+        {Format::kProtobuf, "syntax = 'proto2'; message M { required int32 a = 1; optional M in_m = 2; }"}};
+    EXPECT_THAT(trial.printed(trial.body(R"({"in_m":{"in_m":{"a":0}},"a":0})")), HasSubstr("missing: 'in_m.a'"));
+    EXPECT_TRUE(trial.body(R"({"in_m":{},"inM":{"a":0},"a":0})"));
+}
+
 TEST(ProtobufValues, PrintsWhatItsInputTakesBack) {
     const Trial trial{{Format::kProtobuf,
                        "message M { oneof o { int32 a = 1 [default = 5]; int32 b = 2; } map<int32, int32> m = 3;"
