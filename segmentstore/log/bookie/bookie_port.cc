@@ -26,6 +26,8 @@ constexpr std::size_t kReceiveBytes = 64 * 1024;
 constexpr std::size_t kRequestBytes = 4 * 1024;
 // One connection may take this part of the budget.
 constexpr std::size_t kPeerPart = 4;
+// The pool for large frames may keep this part of the budget on top of it.
+constexpr std::size_t kPooledPart = 4;
 constexpr std::size_t kResponsesPerWrite = 32;
 constexpr std::chrono::milliseconds kAcceptPause{100};
 // Millrace's own readers never poll, so a poll may be this coarse.
@@ -101,7 +103,8 @@ BookiePort::BookiePort(Runtime runtime, std::shared_ptr<SharedStore> store, cons
       others_{options.loops},
       id_{options.id},
       key_{bookkeeper::master_key(options.password)},
-      memory_{std::max(options.memory_bytes, bookkeeper::kFrameBytesMax + kRequestBytes)} {
+      memory_{std::max(options.memory_bytes, bookkeeper::kFrameBytesMax + kRequestBytes)},
+      frames_{{.bytes_max = options.memory_bytes / kPooledPart}} {
     loops_.emplace_back(runtime, StoreCalls{runtime.executor, store_});
     if (others_ == nullptr) return;
     for (const Runtime& other : others_->runtimes) loops_.emplace_back(other, StoreCalls{other.executor, store_});
@@ -252,10 +255,14 @@ Task<Result<void>> BookiePort::receive_large(PeerPtr peer, std::size_t size, Byt
                                                     " bytes. This port speaks BookKeeper's protocol, without TLS"};
     }
     MR_CO_TRY(Grant grant, co_await reserve(peer, size + kRequestBytes));
-    ByteBuffer frame(size);
-    std::ranges::copy(begun, frame.begin());
+    // The allocator returns large blocks to the kernel, and a fresh page costs more than the receive that fills it.
+    PooledBuffer pooled;
+    if (const std::lock_guard lock{frames_mutex_}; size <= BufferPool::kLargestClass) pooled = frames_.take(size);
+    ByteBuffer plain(pooled ? 0 : size);
+    const MutableByteView room = pooled ? pooled.mutable_view().first(size) : plain.mutable_view();
+    std::ranges::copy(begun, room.begin());
     const Clock::TimerId timer = end_if_stalled(peer, "it did not send the rest of a request");
-    MutableByteView missing = frame.mutable_view().subspan(begun.size());
+    MutableByteView missing = room.subspan(begun.size());
     while (!missing.empty()) {
         const Result<std::size_t> count = co_await peer->stream->read_some(missing);
         if (!count || *count == 0) break;
@@ -263,7 +270,8 @@ Task<Result<void>> BookiePort::receive_large(PeerPtr peer, std::size_t size, Byt
     }
     peer->loop.runtime.clock.cancel(timer);
     if (!missing.empty()) co_return ended();
-    co_return co_await dispatch(peer, Bytes{std::move(frame)}, std::move(grant));
+    Bytes frame = pooled ? std::move(pooled).share(size) : Bytes{std::move(plain)};
+    co_return co_await dispatch(peer, std::move(frame), std::move(grant));
 }
 
 // Starts to answer a request. Only a large frame comes with a grant.

@@ -12,9 +12,11 @@
 #include <atomic>
 #include <deque>
 #include <memory>
+#include <mutex>
 #include <string>
 #include <vector>
 
+#include "common/base/buffer_pool.h"
 #include "common/runtime/memory_budget.h"
 #include "segmentstore/log/bookie/queries.h"
 #include "segmentstore/log/bookie/shared_store.h"
@@ -72,6 +74,8 @@ private:
     const BookieId id_;
     const bookkeeper::MasterKey key_;
     MemoryBudget memory_;
+    std::mutex frames_mutex_;  // all loops take from the pool
+    BufferPool frames_;
     std::unique_ptr<Listener> listener_;
     std::deque<Loop> loops_;  // the main loop is the first
     std::vector<LaneHost::weak_type> lanes_;
