@@ -47,6 +47,8 @@ inline constexpr Feature kTopicLimits{6};
 inline constexpr Feature kCompressedExtents{6};
 // A ledger's entries may be compressed.
 inline constexpr Feature kCompressedEntries{6};
+// A truncation notes the lengths of the segments that it deletes.
+inline constexpr Feature kSegmentEnds{6};
 
 }  // namespace feature
 

@@ -27,7 +27,6 @@ std::size_t weight_of(const records::EpochRecord& record) {
     return 8 + static_cast<std::size_t>(record.segments_size()) + static_cast<std::size_t>(record.sealed_size());
 }
 
-constexpr Feature kSegmentEnds{6};
 constexpr std::size_t kEndsKept = 1024;
 constexpr std::uint8_t kEndsVersion = 1;
 
@@ -143,7 +142,7 @@ Task<Result<StoredStream>> StreamStore::drop_chunk(StreamName name, StoredStream
 
 Task<Result<void>> StreamStore::note_ends(StreamName name, metadata::ChangeId created,
                                           std::map<SegmentId, std::int64_t> ends) {
-    if (ends.empty() || !allows(kSegmentEnds)) co_return ok();
+    if (ends.empty() || !allows(feature::kSegmentEnds)) co_return ok();
     const std::string path = epoch_path(name, 0).bucket;
     MR_CO_TRY(const metadata::Check same, co_await same_node(name, stream_path(name).node, created));
     MR_CO_TRY(const metadata::Node node, co_await metadata_.get(path));
