@@ -9,6 +9,7 @@
 #include <bit>
 #include <cstdint>
 #include <string>
+#include <tuple>
 #include <vector>
 
 #include <google/protobuf/wire_format.h>
@@ -78,7 +79,8 @@ public:
         if (std::ranges::adjacent_find(parts_, std::greater_equal{}, number) != parts_.end()) {
             for (std::size_t i = 0; i < parts_.size(); ++i)
                 parts_[i].size = (i + 1 < parts_.size() ? parts_[i + 1].begin : out_.size()) - parts_[i].begin;
-            std::ranges::stable_sort(parts_, {}, number);
+            std::ranges::sort(parts_, {},
+                              [&](const Part& part) { return std::tuple{number(part), part.begin, part.size}; });
             const std::string unordered = out_.substr(begin_);
             out_.resize(begin_);
             for (std::size_t i = 0; i < parts_.size(); ++i) {
