@@ -45,7 +45,8 @@ public:
         if (!write_inner(type, value, ignored)) return false;
         if (std::exchange(is_complete_, outer_is_complete)) return true;
         const std::unique_ptr<gpb::Message> message{codec_.factory.GetPrototype(&type)->New()};
-        if (message->ParsePartialFromString(out_.substr(begin)) && message->IsInitialized()) return true;
+        // The library names them with their paths.
+        (void)message->ParsePartialFromString(out_.substr(begin));
         return walk_.fail("required fields are missing: " + shown(message->InitializationErrorString()));
     }
 
@@ -59,7 +60,9 @@ private:
     bool write_inner(const gpb::Descriptor& type, const Json& value, const Json* ignored = nullptr) {
         MessageWriter message{type, out_};
         if (!fill(message, value, ignored)) return false;
-        if (!message.finish()) is_complete_ = false;
+        if (const FieldInfo* const twice = message.order_fields())
+            return walk_.fail("the field " + twice->name() + " is given under two names");
+        if (!message.has_required_fields()) is_complete_ = false;
         return true;
     }
 

@@ -170,7 +170,6 @@ TEST(ProtobufValues, WritesTheCanonicalBytes) {
     for (const auto& [json, bytes] : std::vector<std::pair<std::string, std::string>>{
              {R"({"a_b":0,"list":[],"real":0,"text":""})", ""},
              {R"({"flag":false,"s":-2,"a_b":-1})", "\x08" + std::string(9, '\xff') + "\x01\x10\x03\x30\0"s},
-             {R"({"a_b":1,"s":1,"aB":0})", "\x10\x02"},
              {R"({"list":[0,-2],"real":-0.0})", "\x1a\x08\0\0\0\0\xfe\xff\xff\xff\x3d\0\0\0\x80"s},
              {R"({"counts":{"":0},"inner":{}})", "\x22\0\x2a\x04\x0a\0\x10\0"s},
              {R"({"inner":{"text":")" + text + R"(","s":1}})", "\x22\xcd\x01\x10\x02\x42\xc8\x01" + text}}) {
@@ -183,7 +182,12 @@ TEST(ProtobufValues, NamesTheRequiredFieldsThatAreMissing) {
     const Trial trial{
         {Format::kProtobuf, "syntax = 'proto2'; message M { required int32 a = 1; optional M in_m = 2; }"}};
     EXPECT_THAT(trial.printed(trial.body(R"({"in_m":{"in_m":{"a":0}},"a":0})")), HasSubstr("missing: 'in_m.a'"));
-    EXPECT_TRUE(trial.body(R"({"in_m":{},"inM":{"a":0},"a":0})"));
+}
+
+TEST(ProtobufValues, RefusesAFieldUnderBothItsNames) {
+    const Trial trial{proto3("message M { int32 a_b = 1; M in_m = 2; }")};
+    EXPECT_THAT(trial.printed(trial.body(R"({"a_b":1,"aB":0})")), HasSubstr("a_b is given under two names"));
+    EXPECT_THAT(trial.printed(trial.body(R"({"in_m":{"a_b":1},"inM":{"a_b":0}})")), HasSubstr("in_m is given"));
 }
 
 TEST(ProtobufValues, PrintsWhatItsInputTakesBack) {

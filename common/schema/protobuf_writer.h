@@ -9,7 +9,6 @@
 #include <bit>
 #include <cstdint>
 #include <string>
-#include <tuple>
 #include <vector>
 
 #include <google/protobuf/wire_format.h>
@@ -73,24 +72,21 @@ public:
         has_oneof_.clear();
     }
 
-    // Orders the fields by their numbers. Returns false if a required one is missing.
-    bool finish() {
-        const auto number = [](const Part& part) { return part.field->number(); };
-        if (std::ranges::adjacent_find(parts_, std::greater_equal{}, number) != parts_.end()) {
-            for (std::size_t i = 0; i < parts_.size(); ++i)
-                parts_[i].size = (i + 1 < parts_.size() ? parts_[i + 1].begin : out_.size()) - parts_[i].begin;
-            std::ranges::sort(parts_, {},
-                              [&](const Part& part) { return std::tuple{number(part), part.begin, part.size}; });
-            const std::string unordered = out_.substr(begin_);
-            out_.resize(begin_);
-            for (std::size_t i = 0; i < parts_.size(); ++i) {
-                // JSON can give a field under both its names. The last value counts, while lists and messages merge.
-                const FieldInfo* const field = parts_[i].field;
-                const bool recurs = i + 1 < parts_.size() && parts_[i + 1].field == field;
-                if (!recurs || field->is_repeated() || field->message_type() != nullptr)
-                    out_.append(unordered, parts_[i].begin - begin_, parts_[i].size);
-            }
-        }
+    // Orders the fields by their numbers. Returns one that occurs twice, or null.
+    const FieldInfo* order_fields() {
+        if (std::ranges::adjacent_find(parts_, std::greater_equal{}, number) == parts_.end()) return nullptr;
+        for (std::size_t i = 0; i < parts_.size(); ++i)
+            parts_[i].size = (i + 1 < parts_.size() ? parts_[i + 1].begin : out_.size()) - parts_[i].begin;
+        std::ranges::sort(parts_, {}, number);
+        const std::string unordered = out_.substr(begin_);
+        out_.resize(begin_);
+        for (const Part& part : parts_) out_.append(unordered, part.begin - begin_, part.size);
+        const auto twice = std::ranges::adjacent_find(parts_, {}, number);
+        return twice == parts_.end() ? nullptr : twice->field;
+    }
+
+    // REQUIRES: the fields are ordered.
+    bool has_required_fields() const {
         for (int i = 0; i < type.field_count(); ++i) {
             const FieldInfo& field = *type.field(i);
             if (field.is_required() && !std::ranges::binary_search(parts_, field.number(), {}, number)) return false;
@@ -109,6 +105,7 @@ private:
         std::size_t size = 0;
     };
 
+    static int number(const Part& part) { return part.field->number(); }
     bool omits_default(const FieldInfo* field) const {
         return !field->is_repeated() && !field->has_presence() && !type.options().map_entry();
     }
