@@ -24,7 +24,6 @@ constexpr std::chrono::seconds kNodeTokenRenewal{60};
 constexpr std::string_view kDelegationAudience = "segmentstore";
 constexpr std::string_view kNodeAudience = "millrace-node";
 constexpr std::string_view kEverythingClaim = "prn::*";
-constexpr const char* kBelowSuffix = "/below";
 
 bool is_plain_character(char c) {
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '.' || c == '_' ||
@@ -94,16 +93,6 @@ bool VerifiedToken::may(Permission permission, std::string_view segment) const {
     });
 }
 
-bool VerifiedToken::predates(std::string_view segment) const {
-    const std::string_view scope = take_until(segment, '/');
-    const std::string_view stream = take_until(segment, '/');
-    return std::ranges::any_of(grants, [&](const Grant& grant) {
-        if (!grant.numbers_below || grant.scope != scope || grant.stream != stream) return false;
-        const auto number = parse_number<std::int64_t>(segment.substr(0, segment.find('.')));
-        return !number || *number >= *grant.numbers_below;
-    });
-}
-
 std::string generate_token_key() { return encode_hex(secure_random_bytes(64)) + "\n"; }
 
 TokenAuthority::TokenAuthority(const Clock& clock, std::chrono::seconds life)
@@ -146,10 +135,6 @@ Result<std::string> TokenAuthority::issue(std::string_view user, const std::vect
     std::map<std::string, std::string> claims{
         {"sub", "segmentstoreresource"}, {"aud", std::string{kDelegationAudience}}, {"user", percent_encoded(user)}};
     for (const auto& [resource, permission] : granted) claims[resource] = permission_name(permission);
-    for (const Grant& grant : grants) {
-        if (grant.numbers_below)
-            claims[stream_resource(grant.scope, grant.stream) + kBelowSuffix] = std::to_string(*grant.numbers_below);
-    }
 
     const auto current = keys();
     if (current->empty()) return Error{ErrorCode::kFailedPrecondition, "the server has no key to sign tokens with"};
@@ -208,10 +193,8 @@ Result<VerifiedToken> TokenAuthority::verify(std::string_view token) const {
     verified.user = percent_decoded(text_member(*claims, "user"));
     for (auto claim = claims->begin(); claim != claims->end(); ++claim) {
         if (!claim->is_string()) continue;
-        auto grant = grant_of_claim(claim.key(), claim->get_ref<const std::string&>());
-        if (!grant) continue;
-        grant->numbers_below = parse_number<std::int64_t>(text_member(*claims, (claim.key() + kBelowSuffix).c_str()));
-        verified.grants.push_back(std::move(*grant));
+        if (auto grant = grant_of_claim(claim.key(), claim->get_ref<const std::string&>()))
+            verified.grants.push_back(std::move(*grant));
     }
     return verified;
 }

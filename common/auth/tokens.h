@@ -7,7 +7,6 @@
 
 #include <chrono>
 #include <cstddef>
-#include <cstdint>
 #include <memory>
 #include <optional>
 #include <string>
@@ -35,8 +34,6 @@ struct Grant {
     Permission permission = Permission::kNone;
     // This is a flag and not a special name, because names come from clients.
     bool covers_everything = false;
-    // If set, the token counts as expired for the stream's segments from this number on.
-    std::optional<std::int64_t> numbers_below{};
 
     // For administrators: covers every segment, and the store as a whole.
     static Grant everything(Permission permission) { return {"", "", permission, true}; }
@@ -52,8 +49,6 @@ struct VerifiedToken {
 
     // Ignores the time. Only Grant::everything() covers a name that is not "<scope>/<stream>/<segment>", such as "".
     bool may(Permission permission, std::string_view segment) const;
-    // Whether the segment is too new for its grant, and so may belong to a later stream of the same name.
-    bool predates(std::string_view segment) const;
     // Also true if the token was issued more than kMaxClockSkew after `now`. So a clock that jumps cannot give a token
     // a long life.
     bool expired(WallTime now) const { return now >= expires || now + kMaxClockSkew < issued; }

@@ -150,17 +150,9 @@ private:
         const bool is_stranger = row.name == "findSchemas" && !may_find_schemas(caller, subject.scope);
         if (options_.admit && !subject.scope.empty() && !is_stranger)
             MR_CO_TRY_VOID(co_await options_.admit(subject.scope));
-        // A topic's spelling or a group's streams can decide, and a later stream of the name may differ in those. So
-        // such a token covers only the segments that exist before these checks.
-        const StreamName name{subject.scope, subject.name};
-        std::optional<std::int64_t> below;
-        if (!allowance.grants.empty() && (allowance.borrowed_group || caller.needs_spelling(Object::of_stream(name)))) {
-            MR_CO_TRY(below, co_await next_segment_number(handlers_, name));
-        }
         MR_CO_TRY_VOID(co_await check_spellings(caller, row, subject, allowance));
         // The state stream comes first. A group is created together with it, so the next check cannot miss a new group.
-        MR_CO_TRY(std::vector<auth::Grant> grants, co_await existing_grants(handlers_, row, subject, allowance));
-        for (auth::Grant& grant : grants) grant.numbers_below = grant.stream == name.stream ? below : std::nullopt;
+        MR_CO_TRY(const std::vector<auth::Grant> grants, co_await existing_grants(handlers_, row, subject, allowance));
         if (allowance.borrowed_group && row.request == "BookmarkRequest" && !subject.of_reader) {
             MR_CO_TRY_VOID(co_await check_stored_bookmark(handlers_, caller, row, *allowance.borrowed_group));
         } else if (allowance.borrowed_group) {

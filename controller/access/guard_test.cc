@@ -364,24 +364,6 @@ TEST_F(Guarded, AReaderGetsNoTokenForAGroupThatDoesNotExist) {
     EXPECT_FALSE(reached_.contains(proto::controller_method("getCurrentSegments")));
 }
 
-TEST_F(Guarded, AReadersTokenDoesNotReachALaterGroupOfTheName) {
-    const StreamName state{"s", "_RGg"};
-    const auto current = [&](const char* user) {
-        return call<pb::SegmentRanges>(user, "getCurrentSegments", service::to_info(state)).value();
-    };
-    const auto segment = [&] {
-        return segment_name(state, SegmentId{current("admin").segmentranges(0).segmentid().segmentid()});
-    };
-    call("admin", "createStream", stream_config("x")).value();
-    call("admin", "createStream", stream_config("hidden")).value();
-    call("reader", "createReaderGroup", group_config("g", "x")).value();
-    const auth::VerifiedToken old = tokens_.verify(current("reader").delegationtoken()).value();
-    EXPECT_FALSE(old.predates(segment()));
-    call("reader", "deleteReaderGroup", group_info("g")).value();
-    call("admin", "createReaderGroup", group_config("g", "hidden")).value();
-    EXPECT_TRUE(old.predates(segment()));
-}
-
 TEST_F(Guarded, NoCallGivesATokenInAScopeThatDoesNotExist) {
     EXPECT_EQ(token("admin", "bare_kvtable", Operation::UNSPECIFIED), "write bare_kvtable");
     call("admin", "deleteScope", scope_info("s")).value();

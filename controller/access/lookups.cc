@@ -11,7 +11,6 @@
 #include "proto/controller/bookmark_calls.h"
 #include "proto/controller/group_owner.h"
 #include "proto/controller/refusal_reason.h"
-#include "proto/controller/segment_facts.h"
 #include "proto/records/topic_calls.pb.h"
 
 namespace millrace::controller::access {
@@ -218,14 +217,6 @@ Task<Result<bool>> learn_spellings(const Handlers& handlers, Caller& caller, std
         has_all = has_all && found;
     }
     co_return has_all;
-}
-
-Task<Result<std::int64_t>> next_segment_number(const Handlers& handlers, StreamName name) {
-    pb::StreamInfo request = service::to_info(name);
-    proto::add_decimal(request, proto::kNextNumberField);
-    pb::ExistsResponse reply;
-    MR_CO_TRY_VOID(co_await look_up(handlers, proto::controller_method("checkStreamExists"), request, reply));
-    co_return proto::added_decimal(reply, proto::kNextNumberField).value_or(0);
 }
 
 Task<Result<std::string>> list_readable(const Handlers& handlers, Caller& caller, const proto::ControllerMethod& row,

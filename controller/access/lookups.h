@@ -18,9 +18,6 @@ using Handlers = std::map<std::string, rpc::Handler>;
 // Tells the caller the exact names that it needs for these objects. Returns false if such a stream is missing.
 Task<Result<bool>> learn_spellings(const Handlers& handlers, Caller& caller, std::vector<Object> objects);
 
-// Returns a number above those of all segments that the stream has now, or 0 if it is missing.
-Task<Result<std::int64_t>> next_segment_number(const Handlers& handlers, StreamName name);
-
 // Answers a call whose rule is kListsReadable.
 Task<Result<std::string>> list_readable(const Handlers& handlers, Caller& caller, const proto::ControllerMethod& row,
                                         std::string body);

@@ -84,27 +84,6 @@ TEST_F(Prefixes, ReachNoTopicOfTheOtherSpellingInAnyCall) {
     }
 }
 
-TEST_F(Prefixes, GiveNoTokenForALaterTopicOfTheOtherSpelling) {
-    const StreamName name{"s", "pay.a"};
-    const auto token_of = [&](const char* user) {
-        const auto reply = call<pb::DelegationToken>(user, "getDelegationToken", service::to_info(name));
-        return tokens_.verify(reply.value().delegationtoken()).value();
-    };
-    const auto segment = [&] {
-        const auto current = call<pb::SegmentRanges>("admin", "getCurrentSegments", service::to_info(name)).value();
-        return segment_name(name, SegmentId{current.segmentranges(0).segmentid().segmentid()});
-    };
-    create("bar", "pay_a").value();
-    const auth::VerifiedToken old = token_of("bar");
-    const auth::VerifiedToken by_name = token_of("admin");
-    EXPECT_FALSE(old.predates(segment()));
-    call("bar", proto::kDeleteTopicMethod, topic_request("pay_a")).value();
-    create("dot", "pay.a").value();
-    EXPECT_TRUE(old.predates(segment()));
-    EXPECT_FALSE(token_of("dot").predates(segment()));
-    EXPECT_FALSE(by_name.predates(segment()));
-}
-
 TEST_F(Prefixes, TakeNoNameOfTheOtherSpelling) {
     EXPECT_TRUE(is_denied(create("bar", "pay.a")));
     EXPECT_TRUE(is_denied(create("dot", "pay_a")));

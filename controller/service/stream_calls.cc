@@ -15,7 +15,6 @@
 #include "proto/controller/create_id.h"
 #include "proto/controller/histories.h"
 #include "proto/controller/refusal_reason.h"
-#include "proto/controller/segment_facts.h"
 
 namespace millrace::controller::service {
 
@@ -237,8 +236,6 @@ Task<Result<pb::ExistsResponse>> Service::check_stream_exists(pb::StreamInfo req
     const Result<StreamName> name = to_name(request);
     if (!name) co_return reply;
     Result<store::StoredStream> stream = co_await store_.load(*name);
-    if (stream && proto::added_decimal(request, proto::kNextNumberField))
-        proto::add_decimal(reply, proto::kNextNumberField, stream->record.next_number());
     // A watermark stream is created on demand, so it exists whenever its owner does.
     const std::optional<StreamName> marked = stream::marked_by(*name);
     if (!stream && stream.error().is(ErrorCode::kNotFound) && marked) stream = co_await store_.load(*marked);

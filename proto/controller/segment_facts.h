@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Two numbers that the controller adds to a reply if the request has the same field (docs/protocol/controller.md).
+// A number that the controller adds to a reply if the request has the same field (docs/protocol/controller.md).
 // Pure; any thread.
 #pragma once
 
@@ -11,8 +11,6 @@
 
 namespace millrace::proto {
 
-// In checkStreamExists: a number above those of all segments of the stream. No later stream of the name has lower ones.
-inline constexpr int kNextNumberField = 1050;
 // In getSegmentsImmediatelyFollowing: the length of a segment that a truncation has deleted.
 inline constexpr int kSegmentEndField = 1051;
 

@@ -94,7 +94,7 @@ Result<ConnectionAccess::Granted> ConnectionAccess::check(wire::FrameType type, 
     MR_TRY(const std::shared_ptr<const Principal> principal, authenticate(token));
     const Clock& clock = shared_.runtime.clock;
     const WallTime now = clock.wall_now();
-    if (principal->expires() <= now || principal->predates(segment)) return expired(shared_.metrics);
+    if (principal->expires() <= now) return expired(shared_.metrics);
     const Permission needed = access_of(type).permission;
     if (!principal->may(needed, segment)) {
         const std::string verb = includes(Permission::kRead, needed) ? "reading " : "changing ";

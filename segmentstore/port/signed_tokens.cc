@@ -16,7 +16,6 @@ public:
         : token_{std::move(token)}, expires_{token_.expired(now) ? WallTime{} : token_.expires} {}
 
     bool may(Permission permission, std::string_view segment) const override { return token_.may(permission, segment); }
-    bool predates(std::string_view segment) const override { return token_.predates(segment); }
     WallTime expires() const override { return expires_; }
     bool is_node() const override { return token_.node; }
     std::string_view user() const override { return token_.user; }

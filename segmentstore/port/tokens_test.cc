@@ -56,17 +56,6 @@ ByteBuffer request_for(const std::string& segment, const std::string& source, co
 constexpr std::array kFrameRows{MR_WIRE_MESSAGES(MR_FRAME_ROW)};
 #undef MR_FRAME_ROW
 
-TEST_P(TokensTest, ABoundedTokenCountsAsExpiredForNewerSegments) {
-    start_secure();
-    const std::string newer = "s/t/1.#epoch.0";
-    create(stream_);
-    create(newer);
-    const std::string bounded = authority_.issue("ann", {{"s", "t", Permission::kRead, false, 1}}).value();
-    Peer& peer = connect();
-    call<wire::StreamSegmentInfo>(peer, wire::GetStreamSegmentInfo{1, stream_, bounded});
-    EXPECT_EQ(call<wire::AuthTokenCheckFailed>(peer, wire::GetStreamSegmentInfo{2, newer, bounded}).error_code, 1);
-}
-
 TEST_P(TokensTest, EveryFrameIsRefusedWithEveryBadToken) {
     options_.is_node = [this](const ByteStream&) { return peers_.size() <= 3; };
     start_secure();

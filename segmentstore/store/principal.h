@@ -18,8 +18,6 @@ public:
     virtual ~Principal() = default;
     // Ignores the time.
     virtual bool may(Permission permission, std::string_view segment) const = 0;
-    // Whether only a newer token can reach the segment.
-    virtual bool predates(std::string_view segment) const = 0;
     virtual WallTime expires() const = 0;
     // Whether a server of the cluster has made the token for itself.
     virtual bool is_node() const = 0;
