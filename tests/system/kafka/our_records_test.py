@@ -170,7 +170,8 @@ class OurRecordsTest(KafkaCase):
             self.assertIn(remedy, refused.err)
         self.cli("write", "kafka/plain", "--framing=json", stdin=b'{"key": "k", "payload": "yes"}\n')
         self.assertEqual(self.read("plain"), [{"segment": 0, "offset": 0, "payload": "yes"}])
-        self.assertEqual((stream.events(key="k"), self.backwards(stream, key="k")), ([], []))
+        self.assertIn("stores no keys", stream.page(status=400, key="k")["message"])
+        self.assertIn("stores no keys", stream("getOlderEvents", None, 400, key="k")["message"])
 
     def test_a_compacted_topic_takes_only_keyed_records(self):
         topic = self.topic("state", 1, "--set", "cleanup.policy=compact")
