@@ -111,7 +111,7 @@ private:
         EntryId last_confirmed = ledger::kNoEntry;
         Bytes announcement;
 
-        std::size_t writers = 0;  // other calls that may still write to the lane; removal waits for both kinds
+        std::size_t writers = 0;  // fences and compactions under way; removal waits for these and for adds
         bool removing = false;    // stays set once the ledger is gone
         Signal changed;
 
