@@ -26,7 +26,15 @@ class RetentionTest(SystemTest):
         self.cli("write", stream, stdin=b"".join(b"%06d %s\n" % (number, b"x" * 1000) for number in numbers))
 
     def numbers(self, *arguments):
-        return sorted(int(line.split()[0]) for line in self.cli("read", *arguments).out.splitlines())
+        """A truncation that overtakes `read` makes it fail, as documented. So this reads until none does."""
+
+        def whole_read():
+            result = run("read", *arguments, controller=self.at.controller)
+            is_overtaken = result.code == 1 and "deleted before this command read them" in result.err
+            return None if is_overtaken else self.done(result)
+
+        lines = wait_for(whole_read, "a read between two truncations").out.splitlines()
+        return sorted(int(line.split()[0]) for line in lines)
 
     def left(self, stream):
         """Bytes between head and tail."""
