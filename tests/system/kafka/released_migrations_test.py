@@ -15,7 +15,7 @@ from lib.released_case import ArchiveCase
 from lib.releases import KEEP_OFFSETS, is_part_of, unpack
 from lib.rest_client import Rest
 from lib.secure import Secrets, write_private
-from lib.topic_retention import values, write
+from lib.topic_retention import shrunk, values, write
 
 RELEASE = ROOT / "tests/released/0627034d"
 SAMPLES = RELEASE / "unfinished"
@@ -171,6 +171,9 @@ class LimitsCase(ArchiveCase):
 
     def assert_keeps(self, topics):
         """Each partition has its newest records without a hole, and at least as many as 0.6 kept."""
+        # numbers_of() fails if the start moves while it reads, so the records with a short life must go first.
+        for partition in range(2):
+            shrunk(self.side, "short-age", 0, partition)
         self.pass_rounds()
         for topic, released in topics.items():
             with self.subTest(topic):
@@ -181,13 +184,17 @@ class LimitsCase(ArchiveCase):
                     self.assertEqual(numbers, list(range(written - max(kept, len(numbers)), written)))
 
     def assert_limits_apply(self, topics):
-        wait_for(lambda: self.numbers_of("short-age") == [[], []], "the age to apply", pause_s=0.2)
+        self.assertEqual(self.numbers_of("short-age"), [[], []])
         sized = [topic for topic, one in topics.items() if "retention.bytes" in one["limits"]["settings"]]
         for topic in sized:
             write(self.side, topic, values(range(300, 900)))
         for topic in sized:
-            wait_for(lambda: self.numbers_of(topic)[0][0] >= 300, f"the size of {topic} to apply", pause_s=0.2)
+            shrunk(self.side, topic, 600)
+        # That may have been a round in the midst of the writes, and then the next one moves the start again.
+        self.pass_rounds()
+        for topic in sized:
             numbers = self.numbers_of(topic)[0]
+            self.assertGreaterEqual(numbers[0], 300, topic)
             self.assertEqual(numbers, list(range(900 - max(80, len(numbers)), 900)), topic)
 
 

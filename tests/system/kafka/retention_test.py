@@ -32,6 +32,8 @@ class SizeTest(RetentionCase):
         write(self.side, "t", values(range(10), 10), 0)
         write(self.side, "t", values(range(2000)), 1, compression="zstd", batch=500)
         write(self.side, "t", values(range(1000)), 2)
+        # A round before the last batch leaves few enough records, but the next one would cut between the reads.
+        self.pass_rounds()
         self.assert_newest(shrunk(self.side, "t", 215, 2), 1000, 196)
         kept = [consumed(self.side, "t", partition) for partition in range(3)]
         self.assertEqual([len(one) for one in kept[:2]], [10, 2000])
@@ -53,6 +55,8 @@ class SizeTest(RetentionCase):
         write(side, "converted", values(range(400, 450)))
         for topic in ("cleaned", "converted"):
             side.change(topic, "retention.bytes", str(LIMIT))
+        # The head must rest while both kinds of client read.
+        self.pass_rounds()
         for topic, written in {"overlapping": 240, "scaled": 450, "cleaned": 450, "converted": 450}.items():
             with self.subTest(topic):
                 kept = shrunk(side, topic, 215)

@@ -112,7 +112,16 @@ class StreamsTest(KafkaCase):
         self.assertCountEqual(self.read("--from", between), new)
         self.check(old + new)
         self.cli("stream", "update", ORDERS, "--set", "retention.ms=1000")
-        wait_for(lambda: not self.read(), "retention", pause_s=0.3)
+
+        def is_empty():
+            """A read would fail if the truncation overtook it."""
+            described = self.cli_json("stream", "describe", ORDERS)
+            has_events = any(one["start_offset"] < one["length"] for one in described["segments"])
+            has_records = any(one["start_offset"] < one["end_offset"] for one in described["topic"]["partitions"])
+            return not has_events and not has_records
+
+        wait_for(is_empty, "retention", pause_s=0.3)
+        self.assertEqual(self.read(), [])
         self.cli("stream", "update", ORDERS, "--unset", "retention.ms")
         self.assertEqual(self.records(), {})
         self.assertGreater(min(offset for _, offset in self.check(self.produce(30))), 100)
