@@ -26,7 +26,8 @@ millrace_library(cli
     input/table_input.cc input/table_text.cc input/wire_capture.cc input/wire_stream.cc reference_page.cc
     registry_call.cc render/admin_table.cc render/cluster_status.cc render/decoded_events.cc render/epoch_picture.cc
     render/event_printer.cc render/group_description.cc render/heatmap_svg.cc render/heatmap_text.cc
-    render/heatmap_view.cc render/recovery_report.cc render/saved_file.cc render/table_entries.cc render/text_table.cc
+    render/heatmap_view.cc render/kafka_group_description.cc render/recovery_report.cc render/saved_file.cc
+    render/table_entries.cc render/text_table.cc
     render/top_view.cc render/write_progress.cc run.cc settings_options.cc terminal.cc transfer/acknowledgements.cc
     transfer/atomic_write.cc transfer/group_read.cc transfer/key_events.cc transfer/last_events.cc transfer/outage.cc
     transfer/program_output.cc transfer/queue_watch.cc transfer/queue_work.cc transfer/stream_read.cc

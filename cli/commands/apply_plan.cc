@@ -12,6 +12,7 @@
 #include "cli/commands/previews.h"
 #include "cli/commands/stream_topic.h"
 #include "cli/input/table_text.h"
+#include "cli/render/kafka_group_description.h"
 #include "client/core_of.h"
 #include "client/group/skips.h"
 #include "common/base/text.h"

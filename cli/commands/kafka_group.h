@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The parts of `millrace group` and `millrace transaction` that concern Kafka's groups and transactions.
+// The parts of `millrace group` that concern Kafka's groups and queues.
 #pragma once
 
 #include <optional>
@@ -51,17 +51,11 @@ Result<void> refuse_kafka_namesake(const CommandLine& line, const std::string& g
 
 // An empty scope means all.
 Result<records::KafkaGroups> list_kafka_groups(const CommandLine& line, const std::string& scope);
-// "queue shop/mail, with 12 unread records"
-std::string kafka_group_with_lag(const records::KafkaGroup& group);
 // Asks whether the server would take the request's settings. It leaves out the topic for dead letters, which the caller
 // may have yet to prepare.
 Result<void> check_group_settings(const CommandLine& line, records::KafkaGroupsRequest request);
 // Whether retention waits for a queue with these settings.
 bool subscribes(const google::protobuf::Map<std::string, std::string>& settings);
-std::string kafka_groups_as_table(const records::KafkaGroups& list);
 int print_kafka_groups(const CommandLine& line, const std::string& scope, bool in_detail);
-
-int print_kafka_transactions(const CommandLine& line, const std::string& scope);
-int abort_kafka_transaction(const CommandLine& line, const std::string& scope, const std::string& id);
 
 }  // namespace millrace::cli

@@ -9,6 +9,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/commands/kafka_group.h"
+#include "cli/render/kafka_group_description.h"
 #include "cli/render/text_table.h"
 #include "cli/terminal.h"
 #include "common/base/text.h"

@@ -9,6 +9,7 @@
 #include "cli/commands/stream_policy.h"
 #include "cli/controller_call.h"
 #include "cli/input/table_text.h"
+#include "cli/render/kafka_group_description.h"
 #include "cli/render/text_table.h"
 #include "common/base/text.h"
 #include "proto/controller/topic_calls.h"

@@ -7,10 +7,13 @@
 #include "cli/commands.h"
 #include "cli/commands/kafka_group.h"
 #include "cli/controller_call.h"
+#include "cli/render/kafka_group_description.h"
 #include "cli/render/text_table.h"
+#include "common/base/text.h"
 #include "proto/controller/controller.pb.h"
 #include "proto/controller/methods.h"
 #include "server/frontend/json_text.h"
+#include "server/frontend/kafka_groups.h"
 
 namespace millrace::cli {
 namespace {
@@ -28,6 +31,44 @@ std::string transaction_word(TransactionStatus status) {
 
 nlohmann::ordered_json transaction_json(TransactionId id, TransactionStatus status) {
     return {{"transaction", id.to_string()}, {"status", transaction_word(status)}};
+}
+
+int print_kafka_transactions(const CommandLine& line, const std::string& scope) {
+    if (const auto legal = check_internal_name("scope", scope); !legal) return fail_usage(line, legal.error());
+    records::KafkaGroupsRequest request;
+    request.set_action(records::KafkaGroupsRequest::LIST_TRANSACTIONS);
+    request.set_scope(scope);
+    const auto list = call_kafka_groups(line, request);
+    if (!list) return fail(line, list.error());
+    auto json = nlohmann::ordered_json::array();
+    std::vector<std::vector<std::string>> rows{
+        {"TRANSACTIONAL ID", "STATUS", "SECONDS", "TIMEOUT", "USER", "PARTITIONS"}};
+    for (const records::KafkaTransaction& one : list->transactions()) {
+        json.push_back(server::kafka_transaction_as_json(one));
+        constexpr int kShown = 4;
+        const auto& all = one.partitions();
+        std::string partitions =
+            join(std::vector<std::string>{all.begin(), all.begin() + std::min(all.size(), kShown)}, ",");
+        if (all.size() > kShown) partitions += ",...";
+        rows.push_back({kafka_text(one.id()), server::kafka_transaction_status(one), kafka_number(one.age_ms() / 1000),
+                        kafka_number(one.timeout_ms() / 1000), kafka_text(one.user()), kafka_text(partitions)});
+    }
+    if (!print_line(line, line.json() ? server::json_text({{"kafka_transactions", json}}) : format_table(rows)))
+        return kFailed;
+    if (list->troubles().empty()) return kDone;
+    return fail(line, {ErrorCode::kUnavailable, "transactions may be missing: " + list->troubles(0)});
+}
+
+int abort_kafka_transaction(const CommandLine& line, const std::string& scope, const std::string& id) {
+    if (const auto legal = check_internal_name("scope", scope); !legal) return fail_usage(line, legal.error());
+    records::KafkaGroupsRequest request;
+    request.set_action(records::KafkaGroupsRequest::ABORT_TRANSACTION);
+    request.set_scope(scope);
+    request.set_group(id);
+    if (const auto reply = call_kafka_groups(line, request); !reply) return fail(line, reply.error());
+    return report_done(line, line.json()
+                                 ? server::json_text({{"scope", scope}, {"id", id}, {"status", "aborted"}})
+                                 : "the transaction of " + kafka_text(id) + " is aborted, and its producer is fenced");
 }
 
 int list_transactions(const CommandLine& line, const TransactionArguments& arguments) {
