@@ -200,7 +200,7 @@ class GroupTest(ShellTest):
         def truncated():
             lines.extend(self.lines(*READ))
             events.extend(self.write(100))
-            return len(self.lines("read", "s/t")) < len(events)
+            return any(segment["start_offset"] for segment in self.json("stream", "describe", "s/t")["segments"])
 
         # Without automatic checkpoints, only the end of a run can release its events.
         wait_for(truncated, "a truncation", pause_s=0.3)

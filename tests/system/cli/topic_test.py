@@ -67,11 +67,12 @@ class TopicTest(SystemTest):
         self.out("scope", "delete", "s", "--recursive")
 
     def test_settings_take_effect(self):
+        # The events come first, so that one round of retention makes the only cut, and none overtakes the read.
+        self.out("write", TOPIC, "--key-field", "1", stdin=lines(100, 400))
         changed = self.json(
             "stream", "update", TOPIC, "--set", "retention.ms=86400000", "--set", "retention.bytes=1000"
         )
         self.assertEqual(changed["retention"]["keep_at_least_ms"], 86400000)
-        self.out("write", TOPIC, "--key-field", "1", stdin=lines(100, 400))
         wait_for(lambda: self.offsets()[0] >= 265, "retention by size", pause_s=0.3)
         self.assertGreaterEqual(len(self.out("read", TOPIC).splitlines()), 30)
 
