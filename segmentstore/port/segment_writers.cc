@@ -257,31 +257,36 @@ void SegmentWriters::refuse_for_topic(const std::shared_ptr<SessionWriter>& writ
     const bool is_single_request = appends.expected_offset && !appends.may_be_several;
     // As after a failed condition, the writer of a single request may go on.
     if (!is_single_request) writer->failed = true;
-    // The Rust client uploads a refused large event again for ever, unless it hears of a seal without successors.
-    // Millrace's clients never repeat the writer id of an upload, and the request ids of Java's exceed 32 bits.
-    if (container::is_transient(segment) && request <= std::int64_t{UINT32_MAX}) {
-        const std::string uploader = writer->set_up->id.to_string() + std::string{container::kTransientTag};
-        if (shared_.store->writers_refused_by_topics.contains(uploader)) {
-            const wire::SegmentIsSealed sealed{request, segment.substr(0, segment.rfind(container::kTransientTag)),
-                                               problem};
-            return replies_.reply(writer->container, {}, sealed, segment, writer);
-        }
-        shared_.store->writers_refused_by_topics.add(uploader);
+    const std::string id = writer->set_up->id.to_string();
+    const bool is_upload = container::is_transient(segment);
+    // The Rust client sends a refused event again for ever, unless it hears of a seal without successors.
+    if (ignores_errors(id, request)) {
+        const wire::SegmentIsSealed sealed{request, segment.substr(0, segment.rfind(container::kTransientTag)),
+                                           problem};
+        return replies_.reply(writer->container, {}, sealed, segment, writer);
     }
-    if (is_single_request || container::is_transient(segment)) {
+    if (is_upload) shared_.store->writers_refused_by_topics.add(id);
+    if (is_single_request || is_upload) {
         return replies_.reply(writer->container, {}, error_message(request, segment, problem, kIllegalArgument),
                               segment, writer);
     }
-    shared_.store->writers_refused_by_topics.add(writer->set_up->id.to_string() + segment);
+    shared_.store->writers_refused_by_topics.add(id + segment);
     replies_.reply(writer->container, {}, wrong_host({request, segment}, problem), segment, writer);
+}
+
+// Millrace's clients never use a writer id again after a topic's ErrorMessage, and the request ids of Pravega's Java
+// client exceed 32 bits. So this is true only for the Rust client.
+bool SegmentWriters::ignores_errors(const std::string& id, wire::RequestId request) const {
+    return request <= std::int64_t{UINT32_MAX} && shared_.store->writers_refused_by_topics.contains(id);
 }
 
 bool SegmentWriters::refuse_again(const std::shared_ptr<SessionWriter>& writer, wire::RequestId request) {
     const std::string& segment = writer->set_up->segment;
     const container::Partition* const partition = writer->container->partitions().find_parent(segment);
-    if (partition == nullptr ||
-        !shared_.store->writers_refused_by_topics.contains(writer->set_up->id.to_string() + segment))
-        return false;
+    if (partition == nullptr) return false;
+    const std::string id = writer->set_up->id.to_string();
+    if (!shared_.store->writers_refused_by_topics.contains(id + segment) || ignores_errors(id, request)) return false;
+    shared_.store->writers_refused_by_topics.add(id);
     const char* const ignored_hash = container::hash_problem(writer->set_up->id, partition->spec);
     const char* const why =
         ignored_hash != nullptr ? ignored_hash

@@ -64,6 +64,7 @@ private:
     void refuse(const std::shared_ptr<SessionWriter>& writer, const Appends& appends,
                 const container::AppendOutcome& outcome);
     void refuse_for_topic(const std::shared_ptr<SessionWriter>& writer, const Appends& appends, const char* problem);
+    bool ignores_errors(const std::string& id, wire::RequestId request) const;
     // Refuses the set-up of a writer whose append a topic has refused. Returns true if it refused.
     bool refuse_again(const std::shared_ptr<SessionWriter>& writer, wire::RequestId request);
     // Refuses any writer of a copy but a mirror, and a mirror on any other segment. Returns true if it refused.

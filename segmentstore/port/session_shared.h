@@ -36,7 +36,7 @@ class Handler;
 struct StoreShared {
     RecentKeys expired_set_ups;
     RecentKeys writers_without_room;           // writers whose append exceeded their scope's limit on stored bytes
-    RecentKeys writers_refused_by_topics;      // each with its segment
+    RecentKeys writers_refused_by_topics;      // with its segment after WrongHost, alone after an ErrorMessage
     std::atomic<std::size_t> large_merges{0};  // that strangers are sending
 
     StepServer transaction_steps;  // null in a process without a controller

@@ -222,6 +222,19 @@ class Cases(unittest.TestCase):
             writer.write_event_bytes(bytes(9 << 20))
         self.assertEqual(self.millrace("read"), b"before\n")
 
+    async def refusing_topics(self):
+        # The client logs "Stream is sealed" to stdout, where the test expects only requests for a crash.
+        os.dup2(sys.stderr.fileno(), sys.stdout.fileno())
+        for name, options, in_flight in (("hashed", "2", 0), ("compacted", "1 --set cleanup.policy=compact", 10)):
+            self.stream = (self.scope, name)
+            self.millrace("stream create", "--partitions", *options.split())
+            writer = self.manager.create_writer(*self.stream, in_flight)
+            with self.assertRaises(ValueError) as failure:
+                write(writer, "refused", 3)
+                writer.flush()
+            self.assertNotIn("timed out", str(failure.exception))
+            self.assertEqual(self.millrace("read"), b"")
+
     async def large_event(self):
         self.manager.create_stream(*self.stream, 1)
         events = [b"before", random.Random(2).randbytes(15 << 20), b"after"]

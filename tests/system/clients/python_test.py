@@ -45,6 +45,9 @@ class PythonTest(SystemTest):
     def test_a_topic_refuses_a_large_event(self):
         self.case("large_event_of_a_topic")
 
+    def test_a_writer_fails_on_a_topic_with_kafkas_hash_or_compaction(self):
+        self.case("refusing_topics")
+
     def test_the_program_of_the_page(self):
         page = (ROOT / "docs/use/python.md").read_text().split("\n## Pravega's client\n")[1]
         program = "".join(re.findall(r"^```python\n(.*?)^```$", page, re.MULTILINE | re.DOTALL))
