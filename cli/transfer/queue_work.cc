@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <atomic>
 #include <csignal>
+#include <filesystem>
 #include <utility>
 
 #include "cli/transfer/outage.h"
@@ -201,6 +202,9 @@ private:
         if (status.value_or(0) != 0 &&
             (standard_output_closed() || Output{kStandardOutput}.closed() || Output{kStandardError}.closed()))
             return Error{ErrorCode::kFailedPrecondition, program + " has failed, and its output is closed"};
+        // Some programs ignore a broken pipe. They would finish the whole queue, while all their results are lost.
+        if (std::error_code none; Output{kStandardOutput}.closed() && std::filesystem::is_fifo("/dev/stdout", none))
+            return Error{ErrorCode::kFailedPrecondition, "the output is closed"};
         if (status != kNotExecutableStatus && status != kNotFoundStatus) return status;
         return Error{ErrorCode::kFailedPrecondition, program + " has ended with status " + std::to_string(*status) +
                                                          ", so it cannot " +

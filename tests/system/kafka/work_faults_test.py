@@ -50,7 +50,7 @@ class BrokenProgramTest(FaultsCase):
         os.close(reader)
         self.addCleanup(os.close, pipe)
         work = (MILLRACE, "work", "kafka/g_1", "--controller", self.controller, "--until-idle", "0", "--", "sh", "-c")
-        for script, redirection in (("cat || exit 65", ""), ("cat", ""), ("cat", ">&-")):
+        for script, redirection in (("cat || exit 65", ""), ("cat", ""), ("cat || true", ""), ("cat", ">&-")):
             command = ("sh", "-c", f'exec "$@" {redirection}', "sh", *work, script)
             ended = subprocess.run(command, stdout=pipe, stderr=subprocess.PIPE, timeout=PATIENCE_S)
             self.assertEqual(ended.returncode, 1, ended)
