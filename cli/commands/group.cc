@@ -17,6 +17,8 @@
 #include "cli/render/saved_file.h"
 #include "cli/transfer/group_read.h"
 #include "client/core_of.h"
+#include "client/group/config.h"
+#include "client/group/group_admin.h"
 #include "client/group/skips.h"
 #include "common/base/text.h"
 #include "common/config/units.h"
@@ -126,9 +128,11 @@ struct GroupCommand {
             const auto saved =
                 arguments.checkpoint_file ? load_checkpoint(*arguments.checkpoint_file) : groups.last_checkpoint(name);
             if (!saved) return fail(line, saved.error());
-            std::vector<GroupStream> starts;
-            for (const Position& position : saved->positions) starts.push_back({position.stream, position});
-            return move_to(starts, [&] { return groups.reset_to_checkpoint(name, *saved); });
+            config = client::call_core<GroupConfig>(client, [&](client::ClientCore& core) -> Task<Result<GroupConfig>> {
+                client::group::GroupAdmin admin{core};
+                co_return co_await admin.config_at(name, *saved);
+            });
+            return config ? move_to(*config) : fail(line, config.error());
         }
         const bool stays = arguments.reset_to == "current";
         const auto place = parse_place(line, "--to", stays ? "head" : arguments.reset_to, std::nullopt);
@@ -147,7 +151,7 @@ struct GroupCommand {
         if (config->streams.empty())
             return fail(line, {ErrorCode::kNotFound, "all streams of group " + name.to_string() + " were deleted"});
         if (const int code = stays ? kDone : set_starts("--to", *place, *config); code != kDone) return code;
-        return move_to(config->streams, [&] { return groups.reset(name, *config); });
+        return move_to(*config);
     }
 
     int remove_reader() const {
@@ -171,13 +175,19 @@ struct GroupCommand {
     }
 
 private:
-    // Asks if `reset` skips events, and afterwards prints the way back.
-    int move_to(const std::vector<GroupStream>& starts, const std::function<Result<void>()>& reset) const {
-        const auto preview = [&](Client&) { return preview_reset(client, name, starts); };
+    // Asks if the reset skips events, and afterwards prints the way back.
+    int move_to(const GroupConfig& next) const {
+        const std::vector<GroupStream>& starts = next.streams;
+        const auto preview = [&](Client&) -> Result<Preview> {
+            // The reset begins with this call, so a dry run is refused in the same way.
+            MR_TRY_VOID(client::call_core<client::group::Config>(
+                client, [&](client::ClientCore& core) { return client::group::to_stored_config(core, next); }));
+            return preview_reset(client, name, starts);
+        };
         if (const auto code = confirm_loss(line, arguments.confirmation, preview)) return *code;
         const auto config = client.groups().configuration(name);
         const auto before = client.groups().describe(name);
-        if (const Result<void> done = reset(); !done) return fail(line, done.error());
+        if (const Result<void> done = client.groups().reset(name, next); !done) return fail(line, done.error());
         const auto after = client.groups().configuration(name);
         const auto is_read = [&](const StreamName& stream) {
             return std::ranges::count(after ? after->streams : starts, stream, &GroupStream::stream) > 0;

@@ -331,6 +331,11 @@ Task<Result<void>> GroupAdmin::reset(GroupName group, GroupConfig config) {
 }
 
 Task<Result<void>> GroupAdmin::reset_to_checkpoint(GroupName group, Checkpoint checkpoint) {
+    MR_CO_TRY(GroupConfig config, co_await config_at(group, std::move(checkpoint)));
+    co_return co_await reset(std::move(group), std::move(config));
+}
+
+Task<Result<GroupConfig>> GroupAdmin::config_at(GroupName group, Checkpoint checkpoint) {
     MR_CO_TRY(const Config stored, co_await stored_config(group));
     MR_CO_TRY(Config config, co_await without_deleted_streams(client_, stored));
     const std::string foreign = "the checkpoint does not belong to group " + group.to_string() + ": it ";
@@ -377,7 +382,7 @@ Task<Result<void>> GroupAdmin::reset_to_checkpoint(GroupName group, Checkpoint c
         const auto given = std::ranges::find(checkpoint.positions, one.stream, &Position::stream);
         if (one.from && given != checkpoint.positions.end() && given->history != 0) one.from = *given;
     }
-    co_return co_await reset(std::move(group), std::move(next));
+    co_return next;
 }
 
 Task<Result<void>> GroupAdmin::reset_to_time(GroupName group, std::chrono::system_clock::time_point time) {

@@ -29,6 +29,8 @@ public:
     Task<Result<Checkpoint>> last_checkpoint(GroupName group);
     Task<Result<void>> reset(GroupName group, GroupConfig config);
     Task<Result<void>> reset_to_checkpoint(GroupName group, Checkpoint checkpoint);
+    // The configuration that reset_to_checkpoint() would give the group.
+    Task<Result<GroupConfig>> config_at(GroupName group, Checkpoint checkpoint);
     Task<Result<void>> reset_to_time(GroupName group, std::chrono::system_clock::time_point time);
     Task<Result<void>> release(GroupName group, Position position);
 

@@ -158,6 +158,24 @@ class ConfirmationTest(SystemTest):
         for line in ("reset s/mail --to head --force", *(f"update s/mail --dead-letters {it}" for it in ("a_b", "c"))):
             self.out(f"group {line} --dry-run")
 
+    def test_a_dry_run_is_refused_like_the_reset_of_a_reader_group(self):
+        def assert_refused_alike(options):
+            dry, real = (self.cli(f"group reset s/indexer {options} {mode}") for mode in ("--dry-run", "--yes"))
+            self.assertEqual((dry.code, dry.err), (1, real.err), options)
+
+        checkpoint, position = self.path("checkpoint"), self.path("position")
+        self.out("stream create s/other")
+        self.out("group create s/stranger other")
+        self.out(f"group checkpoint s/stranger --save {checkpoint}")
+        self.out(f"read s/web --save-position {position}")
+        assert_refused_alike("--to head --stream missing")
+        assert_refused_alike("--to head --stream web --stream web")
+        assert_refused_alike(f"--checkpoint {checkpoint}")
+        self.out("stream delete s/web --seal")
+        assert_refused_alike("--to head")
+        self.out("stream create s/web")
+        assert_refused_alike(f"--to @{position}")
+
     def test_read_makes_no_reader_group_with_the_name_of_another_group(self):
         self.add_topic()
         self.out("group reset s/app --kafka --stream my_orders --to head")
