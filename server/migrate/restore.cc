@@ -92,6 +92,8 @@ private:
             MR_CO_TRY(target_, co_await storage::open_storage(runtime_, request_.storage, storage::IfMissing::kFormat));
         } else if (const std::string directory = storage::directory_of_place(request_.storage); !directory.empty()) {
             MR_CO_TRY_VOID(co_await check_unused(runtime_.remote_disk, directory, "STORAGE.tmp"));
+        } else {
+            MR_CO_TRY_VOID(co_await storage::check_empty_prefix(runtime_, request_.storage));
         }
         if (only_looks) co_return ok();
         co_return co_await target_->create_document(note_, Bytes::copy_of("'millrace restore' has not finished.\n"));

@@ -49,6 +49,12 @@ Task<Result<std::unique_ptr<LongTermStorage>>> open_storage(Runtime runtime, std
     co_return std::unique_ptr<LongTermStorage>{std::move(*storage)};
 }
 
+Task<Result<void>> check_empty_prefix(Runtime runtime, std::string place) {
+    MR_CO_TRY(s3::Place parsed, s3::Place::parse(place));
+    MR_CO_TRY(const auto storage, co_await s3::S3Storage::open(runtime, std::move(parsed), false, {}, true));
+    co_return co_await storage->check_empty();
+}
+
 void limit_uploads(LongTermStorage& storage, std::uint64_t bytes) {
     if (auto* const bucket = dynamic_cast<s3::S3Storage*>(&storage)) bucket->limit_uploads(bytes);
 }

@@ -26,6 +26,9 @@ enum class IfMissing : std::uint8_t { kFail, kFormat, kOpenUnmarked };
 Task<Result<std::unique_ptr<LongTermStorage>>> open_storage(Runtime runtime, std::string place,
                                                             IfMissing if_missing = IfMissing::kFail);
 
+// Refuses a place in S3 as kFormat does, but changes nothing.
+Task<Result<void>> check_empty_prefix(Runtime runtime, std::string place);
+
 // Limits the memory for uploads to S3, and has no effect on a directory. REQUIRES: open_storage() has returned
 // `storage`, and no object has been written yet.
 void limit_uploads(LongTermStorage& storage, std::uint64_t bytes);

@@ -58,6 +58,13 @@ Result<StorageId> S3Storage::read_mark() {
     return id;
 }
 
+Result<void> S3Storage::verify_empty() {
+    MR_TRY(const std::vector<std::string> names, contents());
+    if (names.empty()) return ok();
+    return Error{ErrorCode::kFailedPrecondition, "'" + place_ + "' cannot become a long-term storage: it has '" +
+                                                     web::quotable(names.front()) + "' in it, and must be empty"};
+}
+
 Result<StorageId> S3Storage::read_or_make_mark(bool format) {
     Result<StorageId> found = read_mark();
     if (found || !found.error().is(ErrorCode::kNotFound)) return found;
@@ -65,11 +72,7 @@ Result<StorageId> S3Storage::read_or_make_mark(bool format) {
         return Error{
             ErrorCode::kNotFound,
             "'" + place_ + "' is not a long-term storage: it has no object STORAGE. Check the prefix and the endpoint"};
-    MR_TRY(const std::vector<std::string> names, contents());
-    if (!names.empty()) {
-        return Error{ErrorCode::kFailedPrecondition, "'" + place_ + "' cannot become a long-term storage: it has '" +
-                                                         web::quotable(names.front()) + "' in it, and must be empty"};
-    }
+    MR_TRY_VOID(verify_empty());
     StorageId id;
     for (std::byte& byte : id) byte = static_cast<std::byte>(bucket_.client().random());
     const Result<void> created = bucket_.create(kMarkName, encode_storage_mark(id).view());
@@ -131,6 +134,10 @@ Result<std::vector<std::string>> S3Storage::contents() {
     MR_TRY(std::vector<std::string> names, bucket_.list("", false, kEnough));
     std::erase_if(names, [](const std::string& name) { return name == kMarkName || left_by_file_system(name); });
     return names;
+}
+
+Task<Result<void>> S3Storage::check_empty() {
+    return on(checks_, [this] { return verify_empty(); });
 }
 
 Task<Result<void>> S3Storage::check_mark() {

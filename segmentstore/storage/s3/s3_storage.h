@@ -33,6 +33,7 @@ public:
 
     // Lowers the memory for the parts of uploads. REQUIRES: no writer exists.
     void limit_uploads(std::uint64_t bytes);
+    Task<Result<void>> check_empty();
 
     const StorageId& id() const override { return id_; }
     const std::string& place() const override { return place_; }
@@ -91,6 +92,7 @@ private:
     Result<StorageId> read_mark();
     Result<StorageId> read_or_make_mark(bool format);
     Result<void> verify_mark();
+    Result<void> verify_empty();
     Result<void> run_check(std::size_t number, const std::string& free_name);
     // A missing object means something only if the storage is still there.
     template <class T>

@@ -299,6 +299,8 @@ class LaterBackupTest(BackupCase):
         self.refused(
             self.attempt("restore", self.backup, "--data-dir", documents / "letter/a", "--dry-run"), 1, "letter"
         )
+        os.symlink(self.path("unmounted"), dangling := self.path("dangling"))
+        self.refused(self.attempt("restore", self.backup, "--data-dir", dangling, "--dry-run"), 1, "dangling")
         self.cli("restore", self.backup, "--data-dir", new, "--dry-run")
         self.assertFalse(os.path.exists(new))
         self.assertEqual([contents_of(directory) for directory in watched], before)
@@ -397,6 +399,9 @@ class S3Test(BackupCase):
         self.assertEqual(set(added) & set(uploaded), set())
         target = ("--storage", f"s3://{BUCKET}/restored")
         restore = ("restore", self.backup, "--data-dir", self.path("restored"))
+        self.refused(self.attempt(*restore, "--storage", f"s3://{BUCKET}", "--dry-run"), 1, "must be empty")
+        self.cli(*restore, *target, "--dry-run")
+        self.assertEqual(requests("PUT", "restored"), [])
         proxy.add_fault("reply", "PUT /restored/meta/restores", times=1, status=403)
         self.refused(self.attempt(*restore, *target), 1, "403")
         self.expect(self.restored(storage=target), self.acknowledged[STREAM])
