@@ -49,7 +49,7 @@ void add_work_command(CLI::App& root, CommandLine& line) {
         "Status 0 accepts the record, 65 rejects it, and any other releases it for another try.\n"
         "A failure counts towards the limit of deliveries only once the program has succeeded, and never with 75.\n"
         "If the program cannot start, ends with 126 or 127, or fails with a closed output, the command stops, and\n"
-        "the record stays.\n"
+        "the record stays. If the output is a broken pipe, that holds after any status.\n"
         "After Ctrl-C or SIGTERM, the running programs finish.\n"
         "Examples:\n"
         "  millrace work shop/mail --parallel 16 -- ./send-mail\n"
