@@ -127,13 +127,17 @@ class ErasureTest(KafkaCase):
 
     @tiers.second
     def test_cleaned_records_do_not_expire_in_a_sealed_topic(self):
-        self.kafka_server(*SMALL, "--retention-period-seconds", "1")
+        # Retention begins only with the restart, so that a slow seal still finds the record.
+        server = self.kafka_server(*SMALL, "--retention-period-seconds", "86400")
         for topic in ("sealed", "open"):
             self.create_topic(topic, 1, "--set", "cleanup.policy=compact,delete", "--set", "retention.ms=1000")
             self.produce(topic, b"ann:kept\n")
             if topic == "sealed":
                 self.cli("stream", "seal", "kafka/sealed")
             self.cli("storage", "erase")
+        server.kill()
+        server.options = (*server.options[:-1], "1")
+        server.start()
         wait_for(lambda: self.cli("storage", "erase") and not self.consume("open"), "the younger record to expire")
         self.cli("storage", "erase")
         self.assertEqual(self.consume("sealed"), b"0 ann kept\n")
