@@ -203,7 +203,9 @@ private:
             (standard_output_closed() || Output{kStandardOutput}.closed() || Output{kStandardError}.closed()))
             return Error{ErrorCode::kFailedPrecondition, program + " has failed, and its output is closed"};
         // Some programs ignore a broken pipe. They would finish the whole queue, while all their results are lost.
-        if (std::error_code none; Output{kStandardOutput}.closed() && std::filesystem::is_fifo("/dev/stdout", none))
+        // A terminal that has hung up is no reason to stop.
+        if (std::error_code none;
+            Output{kStandardOutput}.closed() && !std::filesystem::is_character_file("/dev/stdout", none))
             return Error{ErrorCode::kFailedPrecondition, "the output is closed"};
         if (status != kNotExecutableStatus && status != kNotFoundStatus) return status;
         return Error{ErrorCode::kFailedPrecondition, program + " has ended with status " + std::to_string(*status) +

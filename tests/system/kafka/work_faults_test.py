@@ -5,6 +5,7 @@ import json
 import os
 import pty
 import signal
+import socket
 import subprocess
 import time
 from pathlib import Path
@@ -50,9 +51,19 @@ class BrokenProgramTest(FaultsCase):
         os.close(reader)
         self.addCleanup(os.close, pipe)
         work = (MILLRACE, "work", "kafka/g_1", "--controller", self.controller, "--until-idle", "0", "--", "sh", "-c")
-        for script, redirection in (("cat || exit 65", ""), ("cat", ""), ("cat || true", ""), ("cat", ">&-")):
+        # Node.js gives its child processes a socket in place of a pipe.
+        peer, pair = socket.socketpair()
+        peer.close()
+        self.addCleanup(pair.close)
+        for script, output, redirection in (
+            ("cat || exit 65", pipe, ""),
+            ("cat", pipe, ""),
+            ("cat || true", pipe, ""),
+            ("cat || true", pair, ""),
+            ("cat", pipe, ">&-"),
+        ):
             command = ("sh", "-c", f'exec "$@" {redirection}', "sh", *work, script)
-            ended = subprocess.run(command, stdout=pipe, stderr=subprocess.PIPE, timeout=PATIENCE_S)
+            ended = subprocess.run(command, stdout=output, stderr=subprocess.PIPE, timeout=PATIENCE_S)
             self.assertEqual(ended.returncode, 1, ended)
             self.assertIn(b"output is closed", ended.stderr)
         self.assertEqual(self.done(self.drain("echo $RECORD_DELIVERIES")).out, b"1\n" * 3)
