@@ -226,7 +226,9 @@ Task<Result<void>> recover_action(Runtime runtime, metadata::MetadataStore* sess
 Result<void> check_writable(const std::string& directory) {
     std::error_code ignored;
     std::filesystem::path nearest = std::filesystem::absolute(directory, ignored);
-    while (nearest.has_relative_path() && !exists(symlink_status(nearest, ignored))) nearest = nearest.parent_path();
+    // A path with ".." behind a missing directory looks unused, but leads elsewhere once that directory is made.
+    while (nearest.has_relative_path() && nearest.filename() != ".." && !exists(symlink_status(nearest, ignored)))
+        nearest = nearest.parent_path();
     if (std::filesystem::is_directory(nearest, ignored) && ::access(nearest.c_str(), W_OK | X_OK) == 0) return ok();
     return Error{ErrorCode::kFailedPrecondition,
                  "cannot write to '" + directory + "', because '" + nearest.string() + "' is no writable directory"};

@@ -289,6 +289,7 @@ class LaterBackupTest(BackupCase):
             (1, "not empty", "restore", self.backup, "--data-dir", new, "--storage", f"file:{self.backup}"),
             (1, "'letter'", "restore", self.backup, "--data-dir", new, "--storage", f"file:{documents}"),
             (1, "'letter'", "restore", self.backup, "--data-dir", documents),
+            (1, "no writable directory", "restore", self.backup, "--data-dir", f"{new}/../{documents.name}"),
             (1, "no finished backup", "restore", f"{other.directory}/storage", "--data-dir", new),
         ):
             with self.subTest(command):
