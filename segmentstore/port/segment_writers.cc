@@ -6,6 +6,7 @@
 
 #include "common/model/copy.h"
 #include "common/model/segment_name.h"
+#include "common/model/void_number.h"
 #include "segmentstore/container/hash_rule.h"
 #include "segmentstore/container/transient.h"
 #include "segmentstore/port/first_uses.h"
@@ -266,7 +267,9 @@ void SegmentWriters::refuse_for_topic(const std::shared_ptr<SessionWriter>& writ
         return replies_.reply(writer->container, {}, sealed, segment, writer);
     }
     if (is_upload) shared_.store->writers_refused_by_topics.add(id);
-    if (is_single_request || is_upload) {
+    // An HTTP writer keeps its id for its next request, so the store must not remember this refusal.
+    const bool is_http = appends.events.last >= kHttpMarkMin && request <= std::int64_t{UINT32_MAX};
+    if (is_single_request || is_upload || is_http) {
         return replies_.reply(writer->container, {}, error_message(request, segment, problem, kIllegalArgument),
                               segment, writer);
     }
@@ -274,8 +277,8 @@ void SegmentWriters::refuse_for_topic(const std::shared_ptr<SessionWriter>& writ
     replies_.reply(writer->container, {}, wrong_host({request, segment}, problem), segment, writer);
 }
 
-// Millrace's clients never use a writer id again after a topic's ErrorMessage, and the request ids of Pravega's Java
-// client exceed 32 bits. So this is true only for the Rust client.
+// Millrace's clients never use a remembered writer id again, and the request ids of Pravega's Java client exceed
+// 32 bits. So this is true only for the Rust client.
 bool SegmentWriters::ignores_errors(const std::string& id, wire::RequestId request) const {
     return request <= std::int64_t{UINT32_MAX} && shared_.store->writers_refused_by_topics.contains(id);
 }

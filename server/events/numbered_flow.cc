@@ -56,12 +56,15 @@ Error NumberedFlow::refusal(const wire::Message& reply) {
         return client_.tokens.refused({stream_, Permission::kReadUpdate, connection_->store()}, token_, *check);
     }
     std::string why = wire::to_string(wire::type_of(reply));
-    if (const auto* const refused = std::get_if<wire::ErrorMessage>(&reply)) why = refused->message;
+    const auto* const refused = std::get_if<wire::ErrorMessage>(&reply);
+    if (refused != nullptr) why = refused->message;
     // A full disk and a full scope look like this too.
     if (const auto* const wrong = std::get_if<wire::WrongHost>(&reply); wrong && !wrong->server_stack_trace.empty()) {
         why = wrong->server_stack_trace.substr(0, wrong->server_stack_trace.find('\n'));
     }
     if (auto limit = client::limit_refusal(why)) return std::move(*limit);
+    // Code 0 is an illegal argument, so a retry would fail in the same way.
+    if (refused != nullptr && refused->error_code == 0) return {ErrorCode::kInvalidArgument, why};
     return {ErrorCode::kUnavailable, "the store of " + name + " refused the events: " + why};
 }
 

@@ -196,6 +196,8 @@ Answer append_events(Call& call) {
     events::Appender& appender = transfer.lease.session.appender;
     if (numbered) {
         const Result<events::Verdict> verdict = co_await appender.append_once(*numbered, *batch);
+        if (!verdict && verdict.error().is(ErrorCode::kInvalidArgument))
+            co_return with_advice(verdict.error(), "other events of the request may be stored");
         if (!verdict) {
             co_return with_advice(verdict.error(), was_full ? "a retry is safe"
                                                             : "some of the events may be stored, but a retry is safe");

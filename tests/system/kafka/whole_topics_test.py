@@ -106,6 +106,16 @@ class WholeTopicsTest(ClientCase):
         self.assertCountEqual(self.read(), self.consumed())
         self.assertNotIn("ignores the topic's hash", Path(self.running.log_path).read_text())
 
+    def test_an_http_writer_learns_that_it_needs_a_key_and_can_go_on(self) -> None:
+        self.create_topic("t", 1, "--set", "cleanup.policy=compact")
+        numbered = {"writer": self.http.writer(), "sequence": 1}
+        for _ in range(2):
+            message = self.http.append(b"keyless", 400, **numbered)["message"]
+            self.assertIn("needs a key", message)
+            self.assertNotIn("retry", message)
+        self.http.append(b"keyed", key="k", **numbered)
+        self.assertEqual(self.read(), ["keyed"])
+
     def test_only_a_reader_that_has_missed_deleted_cleaned_records_is_told(self) -> None:
         self.create_topic("t", 1, "--set", "cleanup.policy=compact,delete")
         values = [str(number) for number in range(9000)]

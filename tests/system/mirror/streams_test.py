@@ -55,7 +55,8 @@ class MirrorTest(TwoSites):
 
         wait_for(lambda: metric("copied_bytes_total") == len(self.written) + 7000, "the metrics", pause_s=0.2)
         path = "/api/v1/streams/shop/orders/events"
-        for query in ("", "?atomic=true"):
+        writer = Rest(self.servers[1].http)("createWriter", b"", scope="shop", stream="orders")["writer"]
+        for query in ("", "?atomic=true", f"?writer={writer}&sequence=1"):
             reply = Rest(self.servers[1].http).send("POST", path + query, b"x", {"Content-Type": "text/plain"})
             self.assertTrue(reply.status < 500 and b"is a mirror stream or topic" in reply.body, reply)
         self.servers[0].kill()
