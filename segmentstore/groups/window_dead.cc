@@ -85,9 +85,11 @@ void Window::truncate(std::int64_t start) {
         // Nothing says where the key's records lay, so they count as evenly spread. The rest shows at its end.
         const std::int64_t end = std::min(start, backlog.end);
         const double part = static_cast<double>(end - backlog.first) / static_cast<double>(backlog.end - backlog.first);
-        const auto lost = static_cast<std::int64_t>(part * static_cast<double>(backlog.records));
+        const auto share = static_cast<std::int64_t>(part * static_cast<double>(backlog.records));
+        // A backlog usually begins with one of its records, and a count of 0 would leave that without a letter.
+        const std::int64_t lost = std::max<std::int64_t>(share, 1);
         lose({backlog.first, end, lost});
-        set_backlog(key, {{end, backlog.end, backlog.records - lost}, backlog.is_closed});
+        set_backlog(key, {{end, backlog.end, std::max(backlog.records, lost) - lost}, backlog.is_closed});
     }
 }
 

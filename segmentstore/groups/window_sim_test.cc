@@ -485,6 +485,18 @@ TEST_F(QueueRules, AStuckKeyStopsNoOtherAndTakesNoMemory) {
     EXPECT_EQ(queue_.head().dead, 9500);
 }
 
+TEST_F(QueueRules, TheDeletionOfABacklogsFirstRecordGetsALetter) {
+    begin(20'000, share_settings({{kDeadLettersSetting, "dead"}}),
+          [](std::int64_t offset) { return offset % 2 == 0 ? "stuck" : std::to_string(offset); });
+    window_->set_limit(256 << 10, true);
+    EXPECT_EQ(take(1, 9), std::vector<std::int64_t>{0});
+    accept_all();
+    ASSERT_EQ(queue_.backlogs().size(), 1u);
+    const std::int64_t end = queue_.backlogs().begin()->second.first + 1;
+    window_->truncate(end);
+    EXPECT_EQ(queue_.account().lost, (RecordSpan{2, end, end / 2}));
+}
+
 TEST_F(QueueRules, TheLargeRecordsOfOneKeyStopNoOther) {
     value_.assign(100'000, '.');
     begin(201, {}, [](std::int64_t offset) { return offset < 200 ? "big" : "small"; });
