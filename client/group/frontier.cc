@@ -83,12 +83,32 @@ public:
             // A segment before the head has no events left, and a reader would report them as lost.
             const Cut kept = head->stream_cut();
             if (!shares_keys(kept.begin(), kept.upper_bound(id), *head, keys)) continue;
-            MR_CO_TRY(offsets[id], co_await length_of(id));
+            MR_CO_TRY_VOID(co_await add_finished(id, offsets));
         }
         co_return offsets;
     }
 
 private:
+    // A reader goes on to the successors of each named segment. So the finished ones among them need their ends too,
+    // or it would read them again.
+    Task<Result<void>> add_finished(SegmentId first, Cut& offsets) {
+        const Cut unfinished = found_.stream_cut();
+        for (std::set<SegmentId> left{first}; !left.empty();) {
+            const SegmentId id = left.extract(left.begin()).value();
+            MR_CO_TRY(offsets[id], co_await length_of(id));
+            MR_CO_TRY(const auto successors,
+                      co_await client_.controller.successors(stream_, id, client_.controller.normally()));
+            for (const Successor& one : successors) {
+                const auto [next, keys] = one.segment;
+                found_.ranges.emplace(next, keys);
+                if (!offsets.contains(next) &&
+                    !shares_keys(unfinished.begin(), unfinished.upper_bound(next), found_, keys))
+                    left.insert(next);
+            }
+        }
+        co_return ok();
+    }
+
     static bool shares_keys(Cut::const_iterator begin, Cut::const_iterator end, const Frontier& with_ranges,
                             const KeyRange& keys) {
         return std::any_of(begin, end,

@@ -104,9 +104,29 @@ final class Frontier {
                 head = find(core, stream, first.offsets(), Map.of());
             }
             // A segment before the head has no events left, and a reader would report them as lost.
-            if (head.sharesKeys(head.cut().headMap(id, true).keySet(), keys)) whole.put(id, lengthOf(id));
+            if (head.sharesKeys(head.cut().headMap(id, true).keySet(), keys)) addWithSuccessors(id, whole);
         }
         return whole;
+    }
+
+    /**
+     * A reader goes on to the successors of each named segment. So the finished ones among them need their ends too, or
+     * it would read them again.
+     */
+    private void addWithSuccessors(SegmentId first, Map<SegmentId, Long> whole) {
+        NavigableMap<SegmentId, Long> unfinished = cut();
+        for (TreeSet<SegmentId> left = new TreeSet<>(Set.of(first)); !left.isEmpty(); ) {
+            SegmentId id = left.pollFirst();
+            whole.put(id, lengthOf(id));
+            for (Successor one : core.loop.await(() -> core.calls.successors(stream, id, core.controllers.normally))) {
+                Segment next = one.segment();
+                ranges.putIfAbsent(next.id(), next.keys());
+                if (!whole.containsKey(next.id())
+                        && !sharesKeys(unfinished.headMap(next.id(), true).keySet(), next.keys())) {
+                    left.add(next.id());
+                }
+            }
+        }
     }
 
     private boolean sharesKeys(Collection<SegmentId> ids, KeyRange keys) {
