@@ -19,7 +19,7 @@ millrace_library(client
     reader/segment_graph.cc schemas/schema_calls.cc segment/append_connection.cc segment/append_pool.cc
     segment/locations.cc segment/request_connection.cc segment/retry.cc segment/segment_link.cc
     segment/segment_pool.cc state/revisioned_segment.cc state/state_log.cc streams/histories.cc
-    streams/saved_position.cc streams/segment_questions.cc streams/stream_admin.cc streams/stream_cut.cc
+    streams/saved_position.cc streams/segment_questions.cc streams/stream_admin.cc
     streams/stream_manager.cc streams/stream_storage.cc streams/topic_calls.cc synchronizer/synchronizer.cc
     table/batcher.cc table/calls.cc table/iterator.cc table/layout.cc table/table_core.cc table/table_manager.cc
     table/values.cc transaction/transaction_batches.cc transaction/transaction_calls.cc
@@ -54,5 +54,5 @@ millrace_test(client_failover
   SOURCES control/controller_list_test.cc failover_test.cc
   USES client client_testing sim)
 millrace_test(client
-  SOURCES client_test.cc control/controller_client_test.cc segment/segment_test.cc streams/stream_cut_test.cc
+  SOURCES client_test.cc control/controller_client_test.cc segment/segment_test.cc
   USES client client_testing sim SANITIZER thread)

@@ -13,7 +13,6 @@
 #include "client/streams/histories.h"
 #include "client/streams/saved_position.h"
 #include "client/streams/segment_questions.h"
-#include "client/streams/stream_cut.h"
 #include "client/streams/topic_calls.h"
 #include "common/runtime/at_once.h"
 #include "common/runtime/backoff.h"
@@ -308,39 +307,6 @@ Task<Result<void>> StreamAdmin::change_configuration(StreamName stream, ConfigCh
                                                                });
 }
 
-Task<Result<std::map<SegmentId, KeyRange>>> StreamAdmin::ranges_of(Position position) {
-    std::set<StreamEpoch> epochs;
-    for (const auto& [segment, offset] : position.offsets) epochs.insert(segment.epoch());
-    std::map<SegmentId, KeyRange> ranges;
-    for (const StreamEpoch epoch : epochs) {
-        MR_CO_TRY(const auto segments, co_await client_.controller.epoch_segments(position.stream, epoch));
-        for (const SegmentRange& segment : segments) {
-            if (position.offsets.contains(segment.id)) ranges.emplace(segment.id, segment.range);
-        }
-    }
-    for (const auto& [segment, offset] : position.offsets) {
-        if (ranges.contains(segment)) continue;
-        co_return Error{ErrorCode::kFailedPrecondition, "the position names segment " +
-                                                            segment_name(position.stream, segment) +
-                                                            ", which the stream does not have"};
-    }
-    co_return ranges;
-}
-
-Task<Result<std::vector<Successor>>> StreamAdmin::successors_of(Position position) {
-    std::vector<SegmentId> segments;
-    for (const auto& [segment, offset] : position.offsets) segments.push_back(segment);
-    std::vector<Successor> all;
-    const auto ask = [&](std::size_t i) -> Task<Result<void>> {
-        MR_CO_TRY(const auto some,
-                  co_await client_.controller.successors(position.stream, segments[i], client_.controller.normally()));
-        all.insert(all.end(), some.begin(), some.end());
-        co_return ok();
-    };
-    MR_CO_TRY_VOID(co_await for_each_at_once(client_.runtime.executor, segments.size(), ask));
-    co_return all;
-}
-
 Task<Result<std::map<SegmentId, std::int64_t>>> StreamAdmin::checked_cut(std::string what, StreamName stream,
                                                                          Position position) {
     MR_CO_TRY_VOID(check_stream(stream));
@@ -350,13 +316,12 @@ Task<Result<std::map<SegmentId, std::int64_t>>> StreamAdmin::checked_cut(std::st
         co_return Error{ErrorCode::kFailedPrecondition,
                         what + " belongs to an earlier stream " + stream.to_string() + ", which was deleted"};
     }
-    MR_CO_TRY(const auto ranges, co_await ranges_of(position));
     MR_CO_TRY_VOID(co_await group::check_complete(client_, what, position));
-    std::vector<Successor> successors;
-    if (!keys_that_wait(ranges).empty()) {
-        MR_CO_TRY(successors, co_await successors_of(position));
-    }
-    co_return stream_cut(position.offsets, ranges, successors);
+    const auto frontier = co_await group::find_frontier(client_, stream, std::move(position.offsets), {});
+    if (frontier) co_return frontier->stream_cut();
+    if (!frontier.error().is(ErrorCode::kNotFound)) co_return frontier.error();
+    co_return Error{ErrorCode::kFailedPrecondition,
+                    what + " names a segment that stream " + stream.to_string() + " does not have"};
 }
 
 Task<Result<void>> StreamAdmin::truncate(StreamName stream, Position begin) {

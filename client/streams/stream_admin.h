@@ -53,10 +53,6 @@ private:
     Task<Result<std::vector<SegmentId>>> segments_after_scale(StreamName stream, SegmentId replaced);
     // The newest epoch that has segments.
     Task<Result<StreamEpoch>> newest_epoch(StreamName stream);
-    // Returns the key range of each segment in the position, looked up in the epoch that created the segment.
-    Task<Result<std::map<SegmentId, KeyRange>>> ranges_of(Position position);
-    // The successors of all segments in the position.
-    Task<Result<std::vector<Successor>>> successors_of(Position position);
     // The segments of the last epoch, even if the stream is sealed.
     Task<Result<std::vector<SegmentId>>> last_segments(StreamName stream);
 

@@ -27,9 +27,11 @@ Task<Result<EventReader::Next>> SimReader::next(std::chrono::milliseconds timeou
 }
 
 Task<Result<std::vector<std::string>>> payloads_of(client::ClientCore& client, StreamName stream,
-                                                   std::optional<Position> from) {
+                                                   std::optional<Position> from, std::optional<Position> until) {
     client::StreamAdmin admin{client};
-    MR_CO_TRY(const Position until, co_await admin.tail(stream));
+    if (!until) {
+        MR_CO_TRY(until, co_await admin.tail(stream));
+    }
     MR_CO_TRY(auto core, co_await client::ReaderCore::open(client, stream, {.position = from, .until = until}));
     SimReader reader{client.runtime.clock, std::move(core)};
     std::vector<std::string> payloads;

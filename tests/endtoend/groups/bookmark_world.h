@@ -34,9 +34,10 @@ private:
     client::Consumer consumer_;
 };
 
-// Returns the stream's payloads from `from` or its head, up to its tail.
+// Returns the stream's payloads from `from` or its head, up to `until` or its tail.
 Task<Result<std::vector<std::string>>> payloads_of(client::ClientCore& client, StreamName stream,
-                                                   std::optional<Position> from = {});
+                                                   std::optional<Position> from = {},
+                                                   std::optional<Position> until = {});
 Task<Result<std::shared_ptr<client::TransactionCore>>> begin_on(client::ClientCore& client, StreamName stream,
                                                                 std::chrono::milliseconds lease);
 

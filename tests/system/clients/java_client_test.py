@@ -250,7 +250,8 @@ class RecordTest(JavaTest):
 
     @tiers.second
     def test_bookmarks(self):
-        for name in ("alone", "positionsOfAConnector", "groupLeavesAndFails", "groupRecovers", "mixedGroup", "marks"):
+        positions = ("positionsOfAConnector", "positionsFarApart")
+        for name in ("alone", *positions, "groupLeavesAndFails", "groupRecovers", "mixedGroup", "marks"):
             self.java.do("bookmark", name)
 
     @tiers.second

@@ -33,6 +33,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.Set;
 import java.util.stream.IntStream;
 
 /** Cases of bookmarks. Each has a scope of its own, whose stream {@code in} has the events 0 to 9. */
@@ -164,6 +165,31 @@ final class BookmarkCases {
         client.streams().seal(in);
         equal(position, segments.positionOf(in, Map.of(slow, 0L), null));
         equal(client.streams().tail(in), segments.positionOf(in, Map.of(), null));
+    }
+
+    /** A reader would find a finished segment again through its finished predecessor, if only that were named. */
+    void positionsFarApart() {
+        Segments segments = client.segments();
+        for (double[] bounds : new double[][] {{0, 0.25, 0.5, 1}, {0, 0.375, 1}, {0, 0.25, 1}}) {
+            List<KeyRange> ranges = IntStream.range(1, bounds.length)
+                    .mapToObj(i -> new KeyRange(bounds[i - 1], bounds[i]))
+                    .toList();
+            List<SegmentId> all = segments.current(in).stream().map(Segment::id).toList();
+            client.streams().scale(in, all, ranges);
+        }
+        Map<SegmentId, Long> unread = Map.of(SegmentId.of(1, 3), 0L, SegmentId.of(3, 6), 0L);
+        Position position = segments.positionOf(in, unread, null);
+        equal(
+                Set.of(SegmentId.of(1, 2), SegmentId.of(1, 3), SegmentId.of(2, 4), SegmentId.of(3, 6)),
+                position.offsets().keySet());
+        equal(
+                List.of(SegmentId.of(1, 3), SegmentId.of(2, 5), SegmentId.of(3, 6), SegmentId.of(3, 7)),
+                segments.at(position).keySet().stream()
+                        .map(Segment::id)
+                        .sorted()
+                        .toList());
+        client.streams().truncate(position);
+        equal(unread, client.streams().head(in).offsets());
     }
 
     void lostReply() throws IOException {

@@ -2,8 +2,6 @@
 package io.millrace;
 
 import io.millrace.MillraceException.Code;
-import java.util.ArrayList;
-import java.util.Comparator;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -150,38 +148,22 @@ final class Positions {
         return keys;
     }
 
-    /**
-     * A cut differs from a position while a merged segment waits for a predecessor. For the keys of its finished
-     * predecessors, a position names a finished segment or none. A cut names the waiting one, with a negative offset.
-     */
-    Map<Long, Long> cutOf(StreamName stream, Position position) {
+    /** Checks an application's position, and finds the segments that it is reading or waiting for. */
+    Frontier frontierOf(StreamName stream, Position position) {
         check(stream, position);
-        NavigableMap<SegmentId, KeyRange> keys = keysOf(position);
         checkComplete(position);
+        try {
+            return Frontier.find(core, stream, position.offsets(), Map.of());
+        } catch (MillraceException failure) {
+            if (failure.code() != Code.NOT_FOUND) throw failure;
+            throw misfit("names a segment that stream " + stream + " does not have" + CAUSE);
+        }
+    }
+
+    /** Returns the controller's form of a position. */
+    Map<Long, Long> cutOf(StreamName stream, Position position) {
         Map<Long, Long> cut = new HashMap<>();
-        List<Segment> reading = new ArrayList<>();
-        keys.forEach((id, range) -> {
-            if (isPassed(id, range, keys)) return;
-            cut.put(id.value(), position.offsets().get(id));
-            reading.add(new Segment(id, range));
-        });
-        reading.sort(Comparator.comparingDouble(segment -> segment.keys().low()));
-        if (Segment.cover(reading, KeyRange.ALL)) return cut;
-        core
-                .loop
-                .awaitEach(
-                        List.copyOf(keys.keySet()),
-                        id -> core.calls
-                                .successors(stream, id, core.controllers.normally)
-                                .thenApply(all ->
-                                        all.stream().map(Successor::segment).toList()))
-                .stream()
-                .flatMap(List::stream)
-                .distinct()
-                .filter(next -> !keys.containsKey(next.id())
-                        && !isPassed(next.id(), next.keys(), keys)
-                        && !Segment.cover(reading, next.keys()))
-                .forEach(next -> cut.put(next.id().value(), -1L));
+        frontierOf(stream, position).cut().forEach((id, offset) -> cut.put(id.value(), offset));
         return cut;
     }
 

@@ -6,8 +6,6 @@ import io.millrace.MillraceException.Code;
 import io.millrace.proto.Pb;
 import java.util.ArrayList;
 import java.util.Collection;
-import java.util.Comparator;
-import java.util.HashMap;
 import java.util.HashSet;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -76,28 +74,11 @@ public final class Segments {
      * if the position omits some keys.
      */
     public Map<Segment, Long> at(Position position) {
-        Map<SegmentId, Long> offsets = new HashMap<>();
-        positions
-                .cutOf(position.stream(), position)
-                .forEach((id, offset) -> offsets.put(new SegmentId(id), Math.max(0, offset)));
+        Frontier frontier = positions.frontierOf(position.stream(), position);
         Map<Segment, Long> found = new LinkedHashMap<>();
-        positions
-                .keysOf(new Position(position.stream(), offsets))
-                .forEach((id, keys) -> found.put(new Segment(id, keys), offsets.get(id)));
-        if (!Segment.cover(
-                found.keySet().stream()
-                        .sorted(Comparator.comparingDouble(one -> one.keys().low()))
-                        .toList(),
-                KeyRange.ALL)) {
-            addDistant(position, found);
-        }
+        frontier.cut()
+                .forEach((id, offset) -> found.put(new Segment(id, frontier.ranges.get(id)), Math.max(0, offset)));
         return found;
-    }
-
-    /** A merged segment may wait for a predecessor that lies several scales ahead of the position. */
-    private void addDistant(Position position, Map<Segment, Long> found) {
-        Frontier frontier = Frontier.find(core, position.stream(), position.offsets(), Map.of());
-        frontier.waiting.keySet().forEach(id -> found.putIfAbsent(new Segment(id, frontier.ranges.get(id)), 0L));
     }
 
     /**
