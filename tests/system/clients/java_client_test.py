@@ -336,6 +336,11 @@ class SecureCase(JavaTest, SecureTest):
             for command in ("progress", "scale", "scale", "progress"):
                 self.java.do(command)
             if number == 0:
+                # The C++ writer may not have reconnected yet. It fails if a segment is deleted before it has learnt
+                # which of its events are stored there.
+                written = cpp.lines
+                for key in range(KEYS):
+                    self.java.do("after", f"w{cpp.number}-{key}", written)
                 self.java.do("truncate")
         self.finish_load(controller, cpp)
 

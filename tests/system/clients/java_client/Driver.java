@@ -113,6 +113,7 @@ public final class Driver {
             case "follow" -> load.follow();
             case "transact" -> load.transact();
             case "progress" -> load.awaitProgress();
+            case "after" -> load.awaitAfter(words[1], Long.parseLong(words[2]));
             case "large" -> load.writeLarge();
             case "scale" -> Cases.scaleAtRandom(client, Load.STREAM, load.random);
             case "truncate" -> load.truncate();

@@ -113,8 +113,12 @@ final class Load {
     /** Waits until an event of each key that was written after this call is read, or else acknowledged. */
     synchronized void awaitProgress() throws InterruptedException {
         for (Map.Entry<String, Long> before : Map.copyOf(written).entrySet()) {
-            while (seen.getOrDefault(before.getKey(), 0L) <= before.getValue()) wait();
+            awaitAfter(before.getKey(), before.getValue());
         }
+    }
+
+    synchronized void awaitAfter(String key, long number) throws InterruptedException {
+        while (seen.getOrDefault(key, 0L) <= number) wait();
     }
 
     /** The follower often continues from the text of its position. */
