@@ -124,11 +124,29 @@ Result<Preview> preview_stream_deletion(const CommandLine& line, Client& client,
     return preview;
 }
 
-Preview preview_truncation(const CommandLine& line, Client& client, const Position& position, bool is_tail) {
+Result<Preview> preview_truncation(const CommandLine& line, Client& client, const Position& position, bool is_tail) {
     const StreamName& stream = position.stream;
+    const std::string name = "stream " + stream.to_string();
+    const auto refusal = [&](const char* why) {
+        return Error{ErrorCode::kFailedPrecondition, name + " cannot be truncated: " + why};
+    };
+    const auto now = client.streams().describe(stream);
+    if (now && now->sealed) return refusal("it is sealed");
+    if (now && now->topic &&
+        !to_partition_settings({now->topic->settings.begin(), now->topic->settings.end()}, 0).deletes)
+        return refusal("it deletes no old records. Add delete to its cleanup.policy first");
+    const auto ranges = is_tail ? std::vector<BatchRange>{} : client.batch_ranges(stream, {.until = position});
+    if (!ranges) {
+        // Damage elsewhere in the range must not block the truncation, so only the position's own errors count.
+        const auto own = client.batch_ranges(stream, {position, position});
+        if (!own && (own.error().is(ErrorCode::kFailedPrecondition) || own.error().is(ErrorCode::kInvalidArgument)))
+            return own.error();
+        if (ranges.error().is(ErrorCode::kInvalidArgument))
+            return refusal("the position is before its head for some keys");
+    }
     const ByteCount all = kept_bytes(client, stream);
-    Preview preview{{"deletes " + amount_text(is_tail ? all : bytes_before(client, position)) + " of stream " +
-                     stream.to_string() + ", which has " + amount_text(all)}};
+    Preview preview{{"deletes " + amount_text(is_tail ? all : surplus_bytes(ranges)) + " of " + name + ", which has " +
+                     amount_text(all)}};
     add_dependents(line, client, stream, preview);
     return preview;
 }

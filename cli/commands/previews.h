@@ -13,7 +13,7 @@
 namespace millrace::cli {
 
 Result<Preview> preview_stream_deletion(const CommandLine& line, Client& client, const StreamName& stream, bool seals);
-Preview preview_truncation(const CommandLine& line, Client& client, const Position& position, bool is_tail);
+Result<Preview> preview_truncation(const CommandLine& line, Client& client, const Position& position, bool is_tail);
 // A topic gets `changes`, which the server validates, and another stream gets `policy`.
 Result<Preview> preview_retention(const CommandLine& line, Client& client, const StreamName& stream,
                                   const RetentionPolicy& policy, const TopicSettingChanges& changes);

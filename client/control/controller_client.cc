@@ -372,8 +372,8 @@ Task<Result<void>> ControllerClient::truncate(StreamName stream, std::map<Segmen
         stream, "truncateStream", std::move(request), [&](const pb::UpdateStreamStatus& reply) {
             return update_result(stream, reply, "it cannot be truncated",
                                  "stream " + stream.to_string() +
-                                     " cannot be truncated there: the position is before its head, beyond its end or "
-                                     "invalid, or another truncation is in progress");
+                                     " cannot be truncated there: the position is before its head for some keys, "
+                                     "beyond its end or invalid, or another truncation is in progress");
         });
 }
 

@@ -176,6 +176,24 @@ class ConfirmationTest(SystemTest):
         self.out("stream create s/web")
         assert_refused_alike(f"--to @{position}")
 
+    def test_a_dry_run_is_refused_like_the_truncation(self):
+        self.out("stream create s/two --segments 2")
+        self.out("write s/two --key-field 1", stdin=b"".join(b"%d\n" % number for number in range(10)))
+        self.out("stream truncate s/two --at s/two:0.0@0,0.1@9")
+        self.out("stream create s/prices --partitions 1 --set cleanup.policy=compact")
+        self.out("stream seal s/web")
+        for line, words in (
+            ("s/two --at s/two:0.0@9,0.1@0", "the position is before its head for some keys"),
+            ("s/two --at s/two:0.0@3,0.1@9", "inside an event"),
+            ("s/two --at s/two:0.0@900,0.1@9", "beyond the end"),
+            ("s/two --at s/two:0.0@9", "does not cover all keys"),
+            ("s/prices --at tail", "Add delete to its cleanup.policy"),
+            ("s/web --at tail", "sealed"),
+        ):
+            for option in ("--dry-run", "--yes"):
+                with self.subTest(line, option=option):
+                    self.refused(self.cli(f"stream truncate {line} {option}"), 1, words)
+
     def test_read_makes_no_reader_group_with_the_name_of_another_group(self):
         self.add_topic()
         self.out("group reset s/app --kafka --stream my_orders --to head")
