@@ -92,6 +92,7 @@ TEST(StoreFormat, BelongsToOneStorage) {
     const auto unmounted = open("/a", "/mnt");
     ASSERT_FALSE(unmounted.ok());
     EXPECT_EQ(unmounted.error().code(), ErrorCode::kNotFound);
+    EXPECT_NE(unmounted.error().detail().find("name it with --storage"), std::string::npos);
     ASSERT_TRUE(world.run([&disk] { return disk.create_directories("/lts-b/00000000"); }).ok());
     const auto used = open("/c", "/lts-b");
     ASSERT_FALSE(used.ok());

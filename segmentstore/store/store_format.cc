@@ -166,7 +166,12 @@ Task<Result<OpenedStore>> open_store(Runtime runtime, std::string directory, std
                             "'" + directory + "' was formatted with " + std::to_string(format->containers) +
                                 " containers, which cannot change; it was opened with " + std::to_string(containers)};
         }
-        MR_CO_TRY(auto storage, co_await storage::open_storage(runtime, storage_root));
+        auto opened = co_await storage::open_storage(runtime, storage_root);
+        if (!opened && opened.error().is(ErrorCode::kNotFound)) {
+            co_return Error{ErrorCode::kNotFound,
+                            opened.error().detail() + ". If the storage is elsewhere, name it with --storage"};
+        }
+        MR_CO_TRY(auto storage, std::move(opened));
         if (storage->id() != format->storage) {
             co_return Error{
                 ErrorCode::kFailedPrecondition,
