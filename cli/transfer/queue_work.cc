@@ -102,7 +102,7 @@ public:
         if (!options_.until_idle || watch_.dropped() == 0) return ok();
         return Error{ErrorCode::kFailedPrecondition,
                      "the group has dropped " + counted(static_cast<std::uint64_t>(watch_.dropped()), "record") +
-                         " without an acknowledgement or a dead letter; see " + describe_command()};
+                         " without an acknowledgement or an individual dead letter; see " + describe_command()};
     }
 
 private:
