@@ -283,6 +283,7 @@ night_java_client() {
     TEST_TIER=night check "$python" -B tests/system/clients/java_client_test.py
 }
 night_flink() {
+    prepare install_packages "packages that run Flink's distribution" install-flink.log default-jre-headless
     prepare scripts/build.sh release millrace
     for version in 1.20 2.3; do
         FLINK_VERSION=$version TEST_TIER=night check "$python" -B tests/system/clients/flink_connector_test.py

@@ -103,6 +103,8 @@ class OutsideTest(SystemTest):
         home = self.distribution(
             dict.fromkeys((*hosts, "rest.address", "rest.bind-address"), "127.0.0.1")
             | {
+                # Flink's scripts allow the Security Manager, and Java 25 refuses to start with that option.
+                "env.java.home": "/usr/lib/jvm/default-java",
                 "rest.port": port,
                 "jobmanager.memory.process.size": "1600m",
                 "taskmanager.memory.process.size": "1728m",
