@@ -3,7 +3,7 @@
 # Millrace, a stream store. This file is the table of contents; each room's CMakeLists.txt says
 # what the room is for, which files it has and which rooms it may use.
 cmake_minimum_required(VERSION 4.4)
-project(Millrace VERSION 0.7.0 LANGUAGES C CXX DESCRIPTION "A durable, elastic stream store")
+project(Millrace VERSION 0.8.0 LANGUAGES C CXX DESCRIPTION "A durable, elastic stream store")
 
 # Another project that takes this one in (FetchContent, add_subdirectory) gets Millrace::client and nothing else: no server, no
 # tests, no install rules, and nothing is compiled before it links the library.

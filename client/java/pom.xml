@@ -4,7 +4,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.millrace</groupId>
   <artifactId>millrace-client</artifactId>
-  <version>0.7.0</version>
+  <version>0.8.0</version>
   <name>Millrace client</name>
   <description>Writes and reads the streams of Millrace</description>
   <licenses>

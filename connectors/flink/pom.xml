@@ -4,7 +4,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.millrace</groupId>
   <artifactId>millrace-flink</artifactId>
-  <version>0.7.0</version>
+  <version>0.8.0</version>
   <name>Millrace connector for Flink</name>
   <description>Source, sink, tables and catalog. Builds for Flink 2.3, or with -Dflink=1.20 for Flink 1.20.</description>
   <licenses>
