@@ -12,7 +12,7 @@ namespace millrace {
 
 // The levels at which a cluster runs. A starting node raises a lower one (common/cluster/migrations.h).
 inline constexpr std::uint32_t kOldestLevel = 5;
-inline constexpr std::uint32_t kNewestLevel = 6;
+inline constexpr std::uint32_t kNewestLevel = 7;
 
 // A record, frame or rule that the nodes of an older version would not understand.
 struct Feature {

@@ -19,7 +19,7 @@
 namespace millrace::segmentstore {
 
 // Rises with kNewestLevel, which a standalone server uses at once.
-inline constexpr std::uint32_t kStoreFormat = 8;
+inline constexpr std::uint32_t kStoreFormat = 9;
 
 struct StoreFormat {
     std::uint32_t containers = 0;
