@@ -3,7 +3,8 @@
 // Goal: in any mix of features, a topic loses only the records that its user has given up, and loses those for all
 // readers. Method: a seed gives each kind of step a weight, often 0, and applies the steps to a whole server through
 // its ports. A plain list says which records must stay, and which must go. A queue in key order is one reader.
-// A stream reader that lags must get a truncation error if, and only if, a deletion has taken a record from it.
+// A stream reader that lags must get a truncation error if a deletion has taken a record from it. It may get one
+// otherwise only in the case that docs/guarantees.md lists.
 #include <map>
 #include <set>
 
@@ -102,6 +103,8 @@ private:
         std::int64_t sent_ms = 0;
         Fate fate = Fate::kCommitted;
         bool is_transactional = false;
+        std::int32_t partitions = 0;  // of the topic, at the write
+        std::size_t commit = 0;       // stream readers get a partition's records in this order
         bool may_go = false;
         bool must_go = false;
         const Sharer* holder = nullptr;
@@ -113,6 +116,7 @@ private:
         Position position;
         std::vector<std::int64_t> starts_min;  // the partitions' starts just before it began, and just after
         std::vector<std::int64_t> starts_max;
+        std::size_t commits_before = 0;
         std::set<std::size_t> seen{};
         bool was_told = false;
         std::string error{};
@@ -175,7 +179,7 @@ private:
         for (std::int64_t i = 0; i < std::ssize(values); ++i) {
             if (sender != nullptr) sender->open.push_back(list_.size());
             list_.push_back({partition, done.base_offset + i, key, sent_ms, sender ? Fate::kOpen : Fate::kCommitted,
-                             sender != nullptr});
+                             sender != nullptr, partitions_, ++commits_});
         }
     }
     void transact() {
@@ -187,8 +191,11 @@ private:
         const bool commits = must_commit || !random_.one_in(3);
         note(sender.transactor.id + (commits ? " commits" : " aborts"));
         ASSERT_EQ(call<EndTxnResponse>(*client_, sender.transactor.end(commits)).error_code, Code::kNone);
-        for (const std::size_t place : std::exchange(sender.open, {}))
+        for (const std::size_t place : std::exchange(sender.open, {})) {
             list_[place].fate = commits ? Fate::kCommitted : Fate::kAborted;
+            list_[place].commit = commits_ + 1;
+        }
+        ++commits_;
         world_.run_for(200ms);
     }
 
@@ -437,7 +444,7 @@ private:
         StreamClient client{world_, client_node_};
         if (!follower_) {
             const std::vector<std::int64_t> before = starts();
-            follower_ = Follower{client.read({}, 0).position, before, starts()};
+            follower_ = Follower{client.read({}, 0).position, before, starts(), commits_};
             return note("a follower begins at " + follower_->position.to_string());
         }
         to_tail = to_tail || followers_random_.one_in(3);
@@ -458,14 +465,29 @@ private:
         give_up_records();
         const std::vector<std::int64_t> now = starts();
         bool has_missed = false;
+        bool may_err = false;
         for (std::size_t place = 0; place < list_.size(); ++place) {
             const Entry& one = list_[place];
             if (one.fate != Fate::kCommitted || follower.seen.contains(place)) continue;
             has_missed |= one.offset >= follower.starts_min[one.partition] && one.offset < now[one.partition];
+            // The store names one bound for all records before a segment's start. After a further deletion, that bound
+            // no longer shows that this record was gone before the reader began.
+            may_err |= one.offset < follower.starts_max[one.partition] && lies_ahead(one, follower) &&
+                       follower.starts_min[one.partition] < now[one.partition];
             EXPECT_TRUE(follower.was_told || one.may_be_cleaned || one.offset < follower.starts_max[one.partition])
                 << "a reader has missed " << one.key << " at " << one.offset << " without an error";
         }
-        EXPECT_TRUE(has_missed || follower.error.empty()) << "a reader that has missed nothing got: " << follower.error;
+        EXPECT_TRUE(has_missed || may_err || follower.error.empty())
+            << "a reader that has missed nothing got: " << follower.error;
+    }
+    // Whether the head at which the reader began lay before this deleted record. Its commit may have come later, or
+    // after a kept record of its partition. After a growth, it follows the older records of all partitions.
+    bool lies_ahead(const Entry& deleted, const Follower& follower) const {
+        return deleted.commit > follower.commits_before || std::ranges::any_of(list_, [&](const Entry& kept) {
+                   const bool is_earlier = kept.partition == deleted.partition ? kept.commit <= deleted.commit
+                                                                               : kept.partitions < deleted.partitions;
+                   return is_earlier && kept.offset >= follower.starts_min[kept.partition];
+               });
     }
 
     // Takes records, and settles some of those that the worker holds. Returns whether it had any.
@@ -536,6 +558,7 @@ private:
     std::optional<Follower> follower_;
     Client* client_ = nullptr;
     std::vector<Entry> list_;  // in the order of the writes
+    std::size_t commits_ = 0;
     std::vector<Sender> senders_;
     std::vector<Sharer> workers_;
     std::int32_t partitions_ = random_.one_in(2) ? 1 : 2;
