@@ -73,7 +73,11 @@ StreamCopy::StreamCopy(Sides& sides, StreamName from, StreamName to)
 Task<void> StreamCopy::run() {
     Backoff backoff{std::chrono::milliseconds{50}, std::chrono::seconds{2}, 0.5};
     while (is_running()) {
-        Result<void> done = copy_ ? co_await step() : co_await open();
+        Result<void> done = ok();
+        if (copy_)
+            done = co_await step();
+        else
+            done = co_await open();
         done = co_await judge(std::move(done));
         if (done) {
             backoff.reset();

@@ -218,7 +218,9 @@ private:
         bool in_chunks = false;
         do {
             Incoming in{options_.request_bytes_max};
-            if (place->kept && !co_await await_request(place, in)) break;
+            if (place->kept) {
+                if (!co_await await_request(place, in)) break;
+            }
             // Each timer is cancelled on its executor before `place` is destroyed.
             const Clock::TimerId limit = runtime_.clock.schedule(runtime_.clock.now() + options_.request_time,
                                                                  runtime_.executor, [&] { dismiss_slow(*place); });
@@ -319,7 +321,9 @@ private:
                 if (in.buffer.size() >= head_bytes) co_return too_large(head_bytes);
                 in.buffer.resize(head_bytes);
             }
-            if (!has_bytes && !co_await in.receive(*place.stream)) co_return connection_ended();
+            if (!has_bytes) {
+                if (!co_await in.receive(*place.stream)) co_return connection_ended();
+            }
             place.in_head = true;
             const boost::system::error_code error = in.parse();
             if (error == http::error::need_more) continue;

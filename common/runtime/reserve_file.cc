@@ -35,8 +35,10 @@ Task<std::unique_ptr<File>> ReserveFile::open(OpenMode mode) {
     if (size) size_ = *size;
     if (!known_) {
         const std::uint64_t wanted = size ? std::min(*size, bytes_) : 0;
-        if (size && *size > 0 && co_await (*file)->allocate(wanted)) held_ = wanted;
-        if (size && *size > 0) most_ = bytes_;
+        if (size && *size > 0) {
+            if (co_await (*file)->allocate(wanted)) held_ = wanted;
+            most_ = bytes_;
+        }
         known_ = true;
     }
     co_return std::move(*file);

@@ -14,7 +14,8 @@ void save(Site& site, sim::Node& node, const std::string& path, const std::strin
         MR_CO_TRY_VOID(co_await node.runtime().disk.create_directories("/tls"));
         MR_CO_TRY(const auto file, co_await node.runtime().disk.open(path, {.mode = OpenMode::kCreate}));
         MR_CO_TRY_VOID(co_await file->truncate(0));
-        co_return text.empty() ? ok() : co_await file->write_at(0, as_bytes(text));
+        if (text.empty()) co_return ok();
+        co_return co_await file->write_at(0, as_bytes(text));
     });
     ASSERT_EQ(verdict(saved), "ok");
 }

@@ -369,7 +369,8 @@ Task<Outcome> shake_as_client(Session& session, const Options& options, Clock& c
 }
 
 Task<void> send_refusal(Session& session, const Failure& failure) {
-    if (failure.reason == reason::kClosed || !co_await session.flush()) co_return;
+    if (failure.reason == reason::kClosed) co_return;
+    if (!co_await session.flush()) co_return;
     if (failure.reason == reason::kPlainText) {
         const Result<ByteView> first = co_await session.peek(kHeaderBytes);
         if (first) telemetry::report_if_kafka(*first, session.peer());

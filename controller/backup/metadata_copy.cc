@@ -108,8 +108,9 @@ Task<Result<std::optional<Tree>>> read_changed_nodes(metadata::SettledStore& sto
     if (!co_await collect_changes(changes, pending)) co_return std::nullopt;
     MR_CO_TRY_VOID(co_await read_paths(store, take(is_record), nodes));
     const std::set<std::string> before_records = pending;
-    if (!MR_MUTANT("copy.history_of_an_earlier_poll") && !co_await collect_changes(changes, pending))
-        co_return std::nullopt;
+    if (!MR_MUTANT("copy.history_of_an_earlier_poll")) {
+        if (!co_await collect_changes(changes, pending)) co_return std::nullopt;
+    }
     const std::vector<std::string> history = take(is_history);
     MR_CO_TRY_VOID(co_await read_paths(store, history, nodes));
     // The record of a stream may still need an epoch that was dropped after it was read.

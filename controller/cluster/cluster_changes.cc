@@ -25,7 +25,8 @@ Task<store::ChangedPaths> ClusterChanges::poll() {
     bool complete = false;
     if (!closed_ && view_.is_current()) {
         const bool skips = lag_ == Lag::kAllowed && ++polls_ % view_.state().pace() != 0;
-        const bool answered = skips || co_await ask_controllers(paths);
+        bool answered = true;
+        if (!skips) answered = co_await ask_controllers(paths);
         const bool same_members = co_await has_same_members();
         complete = answered && same_members;
     }

@@ -70,7 +70,8 @@ Task<Result<Endpoint>> ClusterTopology::ask_stores(ContainerId container, std::s
         stores.emplace(member.containers.serving.contains(container) ? stores.begin() : stores.end(), id, *member.data);
     }
     for (const auto& [id, address] : stores) {
-        if (!stopped_ && co_await links_.owns(id, segment)) co_return address;
+        if (stopped_) continue;
+        if (co_await links_.owns(id, segment)) co_return address;
     }
     co_return has_no_server(container, trouble);
 }

@@ -103,8 +103,8 @@ Task<void> Leader::adopt() {
     while (!gate_.closed()) {
         const std::set<metadata::ChangeId> now = controller_registrations();
         if (!std::ranges::includes(now, std::exchange(before, now))) due = runtime_.clock.now();
-        if (leads() && runtime_.clock.now() >= due && co_await duties_.adopt_workflows()) {
-            due = runtime_.clock.now() + kAdoptEvery;
+        if (leads() && runtime_.clock.now() >= due) {
+            if (co_await duties_.adopt_workflows()) due = runtime_.clock.now() + kAdoptEvery;
         }
         if (!gate_.closed()) co_await view_.wait();
     }

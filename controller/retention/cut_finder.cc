@@ -109,7 +109,8 @@ Task<Result<Cut>> CutFinder::released(const Cut& lower, const Cut& upper, const 
             is_border = header && event_end(*header, target, spans[i].to);
         }
         const std::int64_t bytes = target - spans[i].from;
-        const std::int64_t whole = is_border ? bytes : co_await whole_events(spans[i], bytes);
+        std::int64_t whole = bytes;
+        if (!is_border) whole = co_await whole_events(spans[i], bytes);
         spans[i].from += whole;
         co_return ok();
     };

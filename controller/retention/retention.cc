@@ -30,7 +30,9 @@ void Retention::start(std::chrono::nanoseconds period) {
         // The leader may be starting as well. Retry quickly, so that this neither costs a whole period nor logs a
         // warning.
         for (int look = 0; look < kFirstChecks && !stopped_ && !share_.leads(); ++look) {
-            if (!share_.is_empty() && co_await set_clock()) break;
+            if (!share_.is_empty()) {
+                if (co_await set_clock()) break;
+            }
             if (!stopped_)
                 co_await stopping_.wait_until(runtime_.clock, runtime_.clock.now() + kPauseBetweenFirstChecks);
         }

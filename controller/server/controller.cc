@@ -221,7 +221,8 @@ private:
         retention_.set_held(hold_.is_held());
         retention_.start(options_.retention_period);
         gate_.spawn(runtime_.executor, [this]() -> Task<void> {
-            if (hold_.is_held() && co_await hold_.wait()) retention_.set_held(false);
+            if (!hold_.is_held()) co_return;
+            if (co_await hold_.wait()) retention_.set_held(false);
         });
         watermarks_.start(options_.watermark_period);
         tidying_.start();

@@ -153,12 +153,18 @@ Task<Result<pb::StreamCutRangeResponse>> Service::get_segments_between(pb::Strea
     }
     MR_CO_TRY(const std::shared_ptr<const store::StoredStream> stream, co_await visible(name));
     // `from` defaults to the start of the kept history, and `to` to the newest segments that clients may know.
-    MR_CO_TRY(const stream::Cut from, request.from().empty()
-                                          ? co_await store::accepted_cut(store_, name, stream, {})
-                                          : co_await store::find_cut(store_, name, stream, to_cut(request.from())));
-    MR_CO_TRY(const stream::Cut to, request.to().empty()
-                                        ? newest_cut(stream->record)
-                                        : co_await store::find_cut(store_, name, stream, to_cut(request.to())));
+    Result<stream::Cut> found_from;
+    if (request.from().empty())
+        found_from = co_await store::accepted_cut(store_, name, stream, {});
+    else
+        found_from = co_await store::find_cut(store_, name, stream, to_cut(request.from()));
+    MR_CO_TRY(const stream::Cut from, std::move(found_from));
+    Result<stream::Cut> found_to;
+    if (request.to().empty())
+        found_to = newest_cut(stream->record);
+    else
+        found_to = co_await store::find_cut(store_, name, stream, to_cut(request.to()));
+    MR_CO_TRY(const stream::Cut to, std::move(found_to));
     // A default cut has no meaningful offsets, so check the order only if the caller gave both cuts.
     const bool both = !request.from().empty() && !request.to().empty();
     if (both && !to.at_or_after(from)) {

@@ -158,8 +158,11 @@ Task<Result<pb::CreateReaderGroupResponse>> Service::create_reader_group(pb::Rea
             co_return proto::outdated_ticket(Fate::kUnknown);
         // A state stream without a group belongs to the readers of an old client, and not to whoever adopts it.
         record.set_owner(!state && store_.allows(feature::kOwners) ? proto::group_owner(request).value_or("") : "");
-        const Result<void> made = state ? co_await store_.adopt_reader_group(name, record, std::move(*state))
-                                        : co_await store_.create_reader_group(name, record, new_state);
+        Result<void> made = ok();
+        if (state)
+            made = co_await store_.adopt_reader_group(name, record, std::move(*state));
+        else
+            made = co_await store_.create_reader_group(name, record, new_state);
         if (!made && made.error().is(ErrorCode::kNotFound)) co_return no_scope();
         if (!made && !made.error().is(ErrorCode::kAlreadyExists) && !decide_again(made.error())) co_return made.error();
         if (made)

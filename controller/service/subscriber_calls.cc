@@ -15,8 +15,11 @@ namespace millrace::controller::service {
 Task<Result<pb::SubscribersResponse>> Service::list_subscribers(pb::StreamInfo request) {
     pb::SubscribersResponse reply;
     const Result<StreamName> name = to_name(request);
-    const Result<store::StoredStream> stream =
-        name ? co_await store_.load(*name) : Result<store::StoredStream>{name.error()};
+    Result<store::StoredStream> stream;
+    if (name)
+        stream = co_await store_.load(*name);
+    else
+        stream = name.error();
     if (!stream) {
         if (name && !stream.error().is(ErrorCode::kNotFound)) co_return stream.error();
         reply.set_status(pb::SubscribersResponse::STREAM_NOT_FOUND);

@@ -153,7 +153,10 @@ Task<Result<std::optional<BookmarkStore::Listed>>> BookmarkStore::judge(records:
         } else if (const records::BookmarkRecord& record = bookmark->record; record.decided() == binding.number()) {
             co_return std::optional{Listed{record.transactions().begin(), record.transactions().end()}};
         } else if (record.current().number() != binding.number()) {
-            done = record.current().number() > binding.number() ? ok() : co_await confirm(key, bookmark);
+            if (record.current().number() > binding.number())
+                done = ok();
+            else
+                done = co_await confirm(key, bookmark);
         } else if (!insists) {
             co_return std::nullopt;
         } else if (!MR_MUTANT("bookmarks.abort_without_fence")) {

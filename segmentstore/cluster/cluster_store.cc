@@ -84,7 +84,8 @@ Task<Result<void>> ClusterStore::may_claim(ContainerId container) {
         co_return Error{ErrorCode::kFailedPrecondition, mounted.error().detail()};
     }
     // If the bookies are silent for all nodes, the owner will be the first to commit again.
-    const bool is_no_better = is_served_reluctantly(container) && !co_await probe_->reaches_quorum();
+    bool is_no_better = false;
+    if (is_served_reluctantly(container)) is_no_better = !co_await probe_->reaches_quorum();
     MR_CO_TRY_VOID(co_await confirm_assignment(container));
     if (is_no_better && !MR_MUTANT("cluster.claims_without_bookies"))
         co_return Error{ErrorCode::kUnavailable, "this node reaches too few bookies, like the container's owner"};

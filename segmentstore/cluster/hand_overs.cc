@@ -83,7 +83,8 @@ Task<void> HandOvers::tier_ahead(Move move, Deadline deadline) {
     std::uint64_t left = std::numeric_limits<std::uint64_t>::max();
     while (left >= kReplayBytes) {
         const std::optional<ContainerProgress> before = co_await store_.progress(move.container);
-        if (!before || !co_await tier_once(move, before->committed, deadline)) co_return;
+        if (!before) co_return;
+        if (!co_await tier_once(move, before->committed, deadline)) co_return;
         const std::optional<ContainerProgress> after = co_await store_.progress(move.container);
         if (!after) co_return;
         const std::uint64_t added = after->appended_bytes - before->appended_bytes;

@@ -153,7 +153,8 @@ Task<bool> DigestLoader::recall_marks() {
     for (const std::shared_ptr<Segment>& segment : marked) {
         if (!parts_.recall.is_needed(*segment, mark)) continue;
         std::vector<AttributeId> ids{mark};
-        if (stopped_ || !co_await parts_.recall.run(segment, std::move(ids))) co_return false;
+        if (stopped_) co_return false;
+        if (!co_await parts_.recall.run(segment, std::move(ids))) co_return false;
     }
     co_return true;
 }

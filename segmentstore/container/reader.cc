@@ -395,8 +395,8 @@ Task<ReadOutcome> Reader::read_back_once(ReadCursor& cursor, std::size_t length,
         // reports such a missing entry as damage. A node that gives way to another one closes its log.
         const bool is_gone = loaded.error().is(ErrorCode::kNotFound) || loaded.error().is(ErrorCode::kCorrupt) ||
                              loaded.error().is(ErrorCode::kClosed);
-        if (is_gone && !co_await settlement_.prove_ownership()) {
-            co_return read_status(ReadStatus::kStopped);
+        if (is_gone) {
+            if (!co_await settlement_.prove_ownership()) co_return read_status(ReadStatus::kStopped);
         }
         ReadOutcome failed = read_status(ReadStatus::kFailed);
         failed.error = Error{loaded.error()}.while_doing("read back segment '" + segment->name + "'");

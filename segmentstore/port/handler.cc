@@ -85,8 +85,12 @@ void Handler::forget(const container::Container& closed) {
 }
 
 Task<bool> Handler::wait_for_room(RequestKind kind) {
-    if (!replies_have_room() && !co_await room_for_replies()) co_return false;
-    if (kind == RequestKind::kRead && !co_await reads_.wait_for_room()) co_return false;
+    if (!replies_have_room()) {
+        if (!co_await room_for_replies()) co_return false;
+    }
+    if (kind == RequestKind::kRead) {
+        if (!co_await reads_.wait_for_room()) co_return false;
+    }
     co_await held_.wait_until_fewer();
     forget_throttle_check();
     co_return !replies_.stopped();

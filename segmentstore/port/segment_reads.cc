@@ -225,7 +225,8 @@ Task<void> SegmentReads::read_back() {
         const std::size_t bytes = read.cursor.is_in_topic() ? std::max(read.limit, kLookupBytesMin) : kLookupsBytesMax;
         while (loading_bytes_ > 0 && loading_bytes_ + bytes > kLookupsBytesMax) co_await loaded_.wait();
         const auto drained = co_await outlet_.drained(kReadBelowQueued);
-        if (!drained || !co_await outlet_.room_to_prepare() || gate_.closed()) break;
+        if (!drained) break;
+        if (!co_await outlet_.room_to_prepare() || gate_.closed()) break;
         // room_to_prepare() grants room for one read, so the reservation cannot wait for the task.
         auto reserved = std::make_unique<transport::SendReservation>(shared_.connections, read.limit);
         loading_.splice(loading_.end(), uncached_, read.place);

@@ -85,7 +85,10 @@ Task<void> Session::serve_frames() {
         handler_.forget_throttle_check();
         for (const transport::FrameView frame : *run) {
             // If the connection is ending, receive_run() reports the reason.
-            if (draining_ || (needs_preparation(frame.type) && !co_await prepare_for(frame.type))) break;
+            if (draining_) break;
+            if (needs_preparation(frame.type)) {
+                if (!co_await prepare_for(frame.type)) break;
+            }
             if (auto handled = handle(frame, run->bytes()); !handled) {
                 pass_on_run();
                 // The requests that wait arrived before the bad frame.

@@ -143,8 +143,10 @@ Task<void> TopicRequests::raise_start(ContainerHandle container, std::string par
                                       wire::BatchesCopied reply) {
     const Permits::Permit permit = co_await lookups_.take();
     topics::Answer answer;
-    if (!replies_.stopped() && co_await container->wait_settled(container->admitted()))
-        answer = co_await topics::Partitions::truncate(container, partition, start);
+    if (!replies_.stopped()) {
+        if (co_await container->wait_settled(container->admitted()))
+            answer = co_await topics::Partitions::truncate(container, partition, start);
+    }
     if (replies_.stopped()) co_return;
     const Asked asked{reply.request_id, partition};
     if (answer.error) {

@@ -62,7 +62,9 @@ Task<void> ConnectionLimits::serve(Key key, Permit permit) {
     std::deque<Request>& queue = queues_.at(key);
     while (!queue.empty()) {
         co_await take_turn(permit, queue.front().cost, queue.front().until);
-        if (!replies_.replies_have_room() && !co_await replies_.room_for_replies()) break;
+        if (!replies_.replies_have_room()) {
+            if (!co_await replies_.room_for_replies()) break;
+        }
         if (stopped_) break;
         Request request = std::move(queue.front());
         queue.pop_front();

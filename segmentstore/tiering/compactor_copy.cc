@@ -49,7 +49,8 @@ Task<Result<void>> Compactor::compress(CompactionJob job) {
         }
     }
     std::erase_if(job.objects, [this](ObjectId id) { return !is_in_use(id); });
-    co_return job.objects.empty() ? ok() : co_await rewrite(job);
+    if (job.objects.empty()) co_return ok();
+    co_return co_await rewrite(job);
 }
 
 Task<Result<bool>> Compactor::would_shrink(ObjectId id) {

@@ -250,8 +250,9 @@ Task<Result<void>> Cleaner::take_back_shelved(std::string partition, Urgency urg
             times.is_uncut = !frames.was_cut();
             const container::Outcome taken =
                 container_.topics().switch_front(*segment, nullptr, frames.start, frames.start, times);
-            if (taken.status != container::Status::kOk || !co_await container_.wait_settled(taken.depends_on))
-                co_return Error{ErrorCode::kNotFound, "a paged-out segment cannot be loaded now"};
+            bool is_settled = false;
+            if (taken.status == container::Status::kOk) is_settled = co_await container_.wait_settled(taken.depends_on);
+            if (!is_settled) co_return Error{ErrorCode::kNotFound, "a paged-out segment cannot be loaded now"};
             notes_[segment->key].urgency = urgency;
             has_work_ = true;
         }

@@ -479,8 +479,9 @@ Task<Result<void>> finish_cut(CleanerShared& shared, container::Container& conta
     if (exact.event > start.event || exact.offset > start.offset) {
         const container::TruncateOutcome raised = container.topics().truncate_topic(*segment, exact);
         if (raised.status == container::Status::kFull) co_return Error{ErrorCode::kNoSpace, "the disk is full"};
-        if (raised.status == container::Status::kOk && co_await container.wait_settled(raised.depends_on))
-            co_return ok();
+        if (raised.status == container::Status::kOk) {
+            if (co_await container.wait_settled(raised.depends_on)) co_return ok();
+        }
         co_return Error{ErrorCode::kNotFound, "the segment has changed during the cleaning"};
     }
     auto cleaning = std::make_unique<Cleaning>(shared, container, std::move(segment), true, std::move(hooks));

@@ -146,9 +146,10 @@ Task<Result<TopicCut>> cut_once(container::Container& container, SegmentHandle s
 
 template <class Number>
 Task<Result<TopicCut>> cut_at(container::Container& container, SegmentHandle segment, Number goal) {
-    if (is_before(TopicCut::at(frames_of(*segment).end), goal) &&
-        !co_await container.wait_settled(segment->admitted.newest))
-        co_return Error{ErrorCode::kClosed, "the container stopped"};
+    if (is_before(TopicCut::at(frames_of(*segment).end), goal)) {
+        if (!co_await container.wait_settled(segment->admitted.newest))
+            co_return Error{ErrorCode::kClosed, "the container stopped"};
+    }
     for (int attempt = 1;; ++attempt) {
         if (segment->committed.deleted) co_return frames_of(*segment).start;
         Result<TopicCut> cut = co_await cut_once(container, segment, goal);

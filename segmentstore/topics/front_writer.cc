@@ -98,7 +98,9 @@ void FrontWriter::add(ByteView batch, std::int64_t event_bytes, RecordOffset fir
 
 Task<Result<void>> FrontWriter::settle(container::Status status, container::Dependency depends_on) {
     using enum container::Status;
-    if (status == kOk && co_await container_.wait_settled(depends_on)) co_return ok();
+    if (status == kOk) {
+        if (co_await container_.wait_settled(depends_on)) co_return ok();
+    }
     if (status == kOk || status == kStopped) co_return Error{ErrorCode::kClosed, "the container stopped"};
     if (status == kFull) co_return Error{ErrorCode::kNoSpace, "the disk is full"};
     if (status == kNoSuchSegment || status == kConditionFailed)

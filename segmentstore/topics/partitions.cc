@@ -170,9 +170,10 @@ Task<Result<std::vector<Position::InSegment>>> positions_of(container::Container
 Task<Result<void>> settle_cut(container::Container& container, container::Status status, container::Dependency on) {
     if (status == container::Status::kFull)
         co_return Error{ErrorCode::kNoSpace, "the segment store's disk is full; free some space, and try again"};
-    if (status == container::Status::kStopped || !co_await container.wait_settled(on))
-        co_return Error{ErrorCode::kClosed, "the container stopped"};
-    co_return ok();
+    if (status != container::Status::kStopped) {
+        if (co_await container.wait_settled(on)) co_return ok();
+    }
+    co_return Error{ErrorCode::kClosed, "the container stopped"};
 }
 
 Task<Result<void>> cut_segments(container::Container& container, std::string_view partition, RecordOffset goal,

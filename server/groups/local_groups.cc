@@ -386,8 +386,8 @@ Task<Result<records::KafkaGroups>> LocalGroups::find_time(GroupsRequest request)
                 if (!co_await shared_.preludes.find_time(topic, static_cast<std::int32_t>(index), request.time_ms(),
                                                          found, deadline))
                     co_return Failure{};
-                if (found.status == topics::Status::kOk &&
-                    !co_await subrequest.settle(container, found.depends_on,
+                if (found.status != topics::Status::kOk) co_return Failure{};
+                if (!co_await subrequest.settle(container, found.depends_on,
                                                 Deadline::after(subrequest.clock(), kLagLimit)))
                     offsets[index] = found.offset < 0 ? found.end_offset : found.offset;
                 co_return Failure{};

@@ -145,8 +145,8 @@ Task<records::KafkaGroups> TopicEnds::of_this_node(const records::KafkaGroupsReq
         const auto look = [&](Subrequest& subrequest) -> Task<Failure> {
             const ContainerHandle container = subrequest.find(place);
             // An owner that was replaced has old ends.
-            if (!container ||
-                co_await subrequest.settle(container, container->fact({}),
+            if (!container) co_return Failure{};
+            if (co_await subrequest.settle(container, container->fact({}),
                                            Deadline::after(subrequest.clock(), kEndsProofLimit)) ||
                 container->stopped())
                 co_return Failure{};

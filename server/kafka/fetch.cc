@@ -185,8 +185,9 @@ Task<std::vector<Group>> Fetching::find_partitions() {
 
 Task<FetchResponse> Fetching::run() {
     // A request of a few bytes may stand for a large session.
-    if (!exchange_.holds_memory() && !co_await exchange_.reserve(session_.partitions.size() * sizeof(Place)))
-        co_return FetchResponse{};
+    if (!exchange_.holds_memory()) {
+        if (!co_await exchange_.reserve(session_.partitions.size() * sizeof(Place))) co_return FetchResponse{};
+    }
     wait_ = exchange_.wait_of(request_.max_wait_ms, exchange_.holds_memory() ? kLargeFetchWaitMax : kFetchWaitMax);
     if (wait_ >= kLargeFetchWaitMax && session_.partitions.size() >= kWideFetch)
         began_ -= began_.time_since_epoch() % kFetchBeat;
@@ -454,9 +455,8 @@ Task<void> Fetching::prove(std::span<const std::size_t> places, Pass& pass) {
     }
     const Deadline deadline = Deadline::after(pass.subrequest.clock(), kProofLimit);
     for (const auto& [number, proof] : proofs) {
-        if ((found_bytes_ > 0 && !has_failure[number]) ||
-            !co_await pass.subrequest.settle(pass.containers[number], proof, deadline))
-            continue;
+        if (found_bytes_ > 0 && !has_failure[number]) continue;
+        if (!co_await pass.subrequest.settle(pass.containers[number], proof, deadline)) continue;
         for (const std::size_t place : places) {
             if (number_of(place) == number && !places_[place].part) fail(place, not_leader(), pass);
         }

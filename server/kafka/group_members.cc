@@ -72,7 +72,8 @@ std::int32_t group_operations(const Exchange& exchange, const std::string& id) {
 // invent scopes. A group goes on without the metadata store, so only a definite answer refuses.
 Task<Failure> check_scope_of_group(Exchange& exchange) {
     const std::string& scope = exchange.caller().scope;
-    if (!exchange.caller().identity || !co_await is_missing_scope(exchange.shared(), scope)) co_return Failure{};
+    if (!exchange.caller().identity) co_return Failure{};
+    if (!co_await is_missing_scope(exchange.shared(), scope)) co_return Failure{};
     co_return Failure{Code::kCoordinatorNotAvailable,
                       "the scope " + scope + " does not exist. Run 'millrace scope create " + scope + "'"};
 }

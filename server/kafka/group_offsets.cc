@@ -29,7 +29,8 @@ template <class Request>
 Task<std::vector<groups::OffsetEdit>> edits_of(Exchange& exchange, const Request& request, Failure refused) {
     std::vector<groups::OffsetEdit> edits;
     for (const auto& topic : request.topics) {
-        const FoundTopic found = refused ? FoundTopic{} : co_await find_read_topic(exchange, topic.name);
+        FoundTopic found{};
+        if (!refused) found = co_await find_read_topic(exchange, topic.name);
         const Code code = exchange.note(found.failure);
         for (const auto& partition : topic.partitions) {
             const std::int32_t index = partition.partition_index;
@@ -269,7 +270,9 @@ Task<OffsetFetchResponse> serve(Exchange& exchange, OffsetFetchRequest request) 
             for (const auto& partition : topic.partitions) bytes += 2 * (sizeof partition + partition.metadata->size());
         }
         unreserved_bytes += std::min(bytes, kFreeBytes);
-        if (unreserved_bytes > kFreeBytes && !co_await exchange.reserve(std::exchange(unreserved_bytes, 0))) break;
+        if (unreserved_bytes > kFreeBytes) {
+            if (!co_await exchange.reserve(std::exchange(unreserved_bytes, 0))) break;
+        }
         response.groups.push_back({group.group_id, std::move(one.topics), one.error_code});
     }
     co_return response;

@@ -42,9 +42,11 @@ Failure check_group(const Exchange& exchange, const std::string& id, bool only_r
 Task<Failure> run_on_group(Exchange& exchange, std::string id, GroupUse use, GroupStep step,
                            std::optional<groups::Reply>* reply) {
     if (Failure refused = check_group(exchange, id, use.only_reads)) co_return refused;
-    if (adds_to_log(use.kind) && !co_await exchange.pay(RequestKind::kOther, {.written = use.bytes}, use.bytes,
-                                                        Deadline::after(exchange.clock(), kGroupWaitLimit)))
-        co_return Failure{Code::kCoordinatorLoadInProgress};
+    if (adds_to_log(use.kind)) {
+        if (!co_await exchange.pay(RequestKind::kOther, {.written = use.bytes}, use.bytes,
+                                   Deadline::after(exchange.clock(), kGroupWaitLimit)))
+            co_return Failure{Code::kCoordinatorLoadInProgress};
+    }
     const Caller& caller = exchange.caller();
     const groups::GroupKey key{caller.scope, std::move(id)};
     const ContainerId place = groups::container_of_group(key, exchange.loop().shard.containers().size());
@@ -80,7 +82,10 @@ Task<Failure> run_on_group(Exchange& exchange, std::string id, GroupUse use, Gro
             co_await subrequest.wait_until(subrequest.clock().now() + std::chrono::hours{1});
         coordinator->forget(ticket);
         if (failure || !refusal.empty()) co_return;
-        failure = *reply ? co_await settle_group(subrequest, container, *answered) : Failure{Code::kNotCoordinator};
+        if (*reply)
+            failure = co_await settle_group(subrequest, container, *answered);
+        else
+            failure = Failure{Code::kNotCoordinator};
     });
     if (failure || refusal.empty()) co_return failure;
     failure = {Code::kGroupAuthorizationFailed, std::move(refusal)};

@@ -196,9 +196,10 @@ Task<ListOffsetsResponse> serve(Exchange& exchange, ListOffsetsRequest request) 
         }
     }
     // A caller without permission must not use up the rates of the scope.
-    if (std::ranges::any_of(targets, [](const Target& one) { return !one.failure; }) &&
-        !co_await exchange.pay(RequestKind::kRead, {}, 0, Deadline::after(exchange.clock(), kProofLimit)))
-        fail_remaining(targets, {Code::kRequestTimedOut, "the scope is over its limits; ask less often"});
+    if (std::ranges::any_of(targets, [](const Target& one) { return !one.failure; })) {
+        if (!co_await exchange.pay(RequestKind::kRead, {}, 0, Deadline::after(exchange.clock(), kProofLimit)))
+            fail_remaining(targets, {Code::kRequestTimedOut, "the scope is over its limits; ask less often"});
+    }
     std::vector<topics::Found> answers(targets.size());
     const auto find = [&](std::size_t place, ContainerHandle container) -> Task<topics::Answer> {
         answers[place] = co_await find_offset(container, targets[place].partition().name, timestamps[place]);

@@ -165,10 +165,13 @@ Task<void> Session::answer(Exchange& exchange, const Service& service, Bytes bod
     loop_.shard.pressure().delayed_bytes -= bytes_ahead;
     const MonotonicTime began = loop_.runtime.clock.now();
     Result<Frame> reply = Frame{};
-    if (bytes_ahead > 0 && is_stopped_)
+    if (bytes_ahead > 0 && is_stopped_) {
         exchange.close_afterwards();
-    else if (service.manner == Manner::kPipelined || co_await exchange.admit(body.size()))
-        reply = co_await service.run(exchange, std::move(body));
+    } else {
+        bool is_admitted = service.manner == Manner::kPipelined;
+        if (!is_admitted) is_admitted = co_await exchange.admit(body.size());
+        if (is_admitted) reply = co_await service.run(exchange, std::move(body));
+    }
     if (reply && exchange.encoded_) reply = std::move(*exchange.encoded_);
     if (!reply) {
         report(reply.error());

@@ -149,7 +149,9 @@ Task<DescribeShareGroupOffsetsResponse> serve(Exchange& exchange, DescribeShareG
         if (failure) answer.topics.clear();
         for (const auto& topic : answer.topics)
             unreserved += 2 * topic.partitions.size() * sizeof(ShareOffsets::Partition);
-        if (unreserved > kFreeBytes && !co_await exchange.reserve(std::exchange(unreserved, 0))) break;
+        if (unreserved > kFreeBytes) {
+            if (!co_await exchange.reserve(std::exchange(unreserved, 0))) break;
+        }
         response.groups.push_back(std::move(answer));
     }
     co_return response;

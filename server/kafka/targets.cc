@@ -71,7 +71,8 @@ Task<void> ask_partitions(Exchange& exchange, std::span<Target> targets, Deadlin
         // The answers of one container share a proof.
         const Deadline proof_by = Deadline::after(subrequest.clock(), kProofLimit);
         for (std::size_t i = 0; i < places.size(); ++i) {
-            if (all[i].depends_on && co_await subrequest.settle(all[i].container, *all[i].depends_on, proof_by))
+            if (!all[i].depends_on) continue;
+            if (co_await subrequest.settle(all[i].container, *all[i].depends_on, proof_by))
                 targets[places[i]].failure = not_leader();
         }
     };

@@ -90,9 +90,11 @@ Failure explain_for_id(Exchange& exchange, const std::string& id, Code code) {
 
 // Runs a step on the loop of the id's coordinator. `bytes` counts against the scope's rates.
 Task<Failure> ask_id(Exchange& exchange, std::string id, RequestKind kind, std::size_t bytes, IdStep step) {
-    if (bytes > 0 && !co_await exchange.pay(RequestKind::kOther, {.written = bytes}, bytes,
-                                            Deadline::after(exchange.clock(), kIdRateLimit)))
-        co_return Failure{Code::kCoordinatorLoadInProgress};
+    if (bytes > 0) {
+        if (!co_await exchange.pay(RequestKind::kOther, {.written = bytes}, bytes,
+                                   Deadline::after(exchange.clock(), kIdRateLimit)))
+            co_return Failure{Code::kCoordinatorLoadInProgress};
+    }
     const Caller& caller = exchange.caller();
     const groups::GroupKey key{caller.scope, std::move(id), true};
     const ContainerId place = groups::container_of_group(key, exchange.loop().shard.containers().size());
@@ -210,7 +212,8 @@ Task<AddPartitionsToTxnResponse> serve(Exchange& exchange, AddPartitionsToTxnReq
     std::vector<groups::Part> parts;
     bool has_bad_partition = false;
     for (const NamedPartitions& topic : request.v3_and_below_topics) {
-        const FoundTopic found = failure ? FoundTopic{} : co_await exchange.find_topic(topic.name, Permission::kAppend);
+        FoundTopic found{};
+        if (!failure) found = co_await exchange.find_topic(topic.name, Permission::kAppend);
         auto& results =
             response.results_by_topic_v3_and_below.emplace_back(AddPartitionsToTxnResponse::Topic{topic.name})
                 .results_by_partition;

@@ -34,7 +34,8 @@ Task<Result<void>> ImageWriter::shorten_last_extent(container::SnapshotSegment& 
     }
     if (!bytes) co_return bytes.error();
     add(row, last.offset, bytes->view().first(static_cast<std::size_t>(row.length - last.offset)));
-    co_return is_full() ? co_await flush() : ok();
+    if (is_full()) co_return co_await flush();
+    co_return ok();
 }
 
 bool ImageWriter::is_full() const { return held_bytes_ >= kImageObjectBytes; }

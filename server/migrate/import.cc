@@ -106,7 +106,8 @@ private:
 
     Task<Result<void>> claim(std::string place) {
         const std::string directory = storage::directory_of_place(place);
-        co_return directory.empty() ? ok() : co_await request_.claim_storage(directory);
+        if (directory.empty()) co_return ok();
+        co_return co_await request_.claim_storage(directory);
     }
 
     Task<Result<inspect::StorePlace>> find_source() {

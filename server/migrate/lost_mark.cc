@@ -51,8 +51,9 @@ Task<Result<bool>> restore_mark(Runtime runtime, std::string place, std::string 
     // A server that has tiered nothing yet has only left its claim.
     MR_CO_TRY(const bool is_used, co_await opened->used());
     const std::string root = storage::directory_of_place(place);
-    if (!is_used && (root.empty() || !co_await runtime.remote_disk.open(root + "/OWNER", OpenOptions{})))
-        co_return cannot_mark(place, "is empty. Check --storage and the mount");
+    bool is_empty = !is_used;
+    if (is_empty && !root.empty()) is_empty = !co_await runtime.remote_disk.open(root + "/OWNER", OpenOptions{});
+    if (is_empty) co_return cannot_mark(place, "is empty. Check --storage and the mount");
     if (!directory.empty()) {
         MR_CO_TRY(const segmentstore::StoreFormat format, co_await segmentstore::read_store_format(runtime, directory));
         if (id.empty()) id = to_hex(format.storage);

@@ -90,8 +90,11 @@ Error NewCluster::explain(Error error) const {
 
 Task<Result<void>> NewCluster::begin(Attempt attempt) {
     const std::string note = encode_attempt(attempt);
-    const Result<metadata::ChangeId> noted = unfinished_ ? co_await store_.set(guard_.path, note, guard_.expected)
-                                                         : co_await store_.create(guard_.path, note);
+    Result<metadata::ChangeId> noted;
+    if (unfinished_)
+        noted = co_await store_.set(guard_.path, note, guard_.expected);
+    else
+        noted = co_await store_.create(guard_.path, note);
     if (!noted) co_return explain(noted.error());
     if (unfinished_) guard_.expected = next(guard_.expected);
     unfinished_ = std::move(attempt);

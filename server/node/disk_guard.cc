@@ -291,11 +291,13 @@ Task<Result<void>> DiskGuard::give_up_record(metadata::SettledStore& store, Stor
 Task<void> DiskGuard::watch_disk() {
     MonotonicTime saved = runtime_.clock.now();
     while (co_await pause()) {
-        if (trust_asked_ && co_await bookie_->trust()) {
-            MR_LOG_WARN("this node vouches for its ledgers again, as 'millrace cluster trust-disks' says");
-            trust_asked_ = false;
-            trusted_ = true;
-            doubt_.clear();
+        if (trust_asked_) {
+            if (co_await bookie_->trust()) {
+                MR_LOG_WARN("this node vouches for its ledgers again, as 'millrace cluster trust-disks' says");
+                trust_asked_ = false;
+                trusted_ = true;
+                doubt_.clear();
+            }
         }
         const MonotonicTime begun = runtime_.clock.now();
         const bool was_slow = std::exchange(slow_, slow_ || bookie_->status().slow);

@@ -43,9 +43,11 @@ Task<Result<StoredDisk>> write_disk_record(metadata::SettledStore& store, std::u
     next.set_sequence(seen.record.sequence() + 1);
     const std::string path = disk_path(node);
     if (!seen.exists()) MR_CO_TRY_VOID(co_await make_disks_path(store));
-    const Result<metadata::ChangeId> written = seen.exists()
-                                                   ? co_await store.set(path, next.SerializeAsString(), seen.version)
-                                                   : co_await store.create(path, next.SerializeAsString());
+    Result<metadata::ChangeId> written;
+    if (seen.exists())
+        written = co_await store.set(path, next.SerializeAsString(), seen.version);
+    else
+        written = co_await store.create(path, next.SerializeAsString());
     if (written)
         co_return StoredDisk{std::move(next), metadata::Version{seen.exists() ? seen.version.number() + 1 : 0}};
     if (!is_disk_conflict(written.error())) co_return written.error();

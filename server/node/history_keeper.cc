@@ -25,9 +25,11 @@ public:
     Task<Result<std::int64_t>> write(storage::StoredHistory stored) override {
         const std::shared_ptr<metadata::MetadataStore> session = session_();
         const std::string value{as_text(storage::encode_history_record(stored.record).view())};
-        const Result<metadata::ChangeId> written =
-            stored.version ? co_await session->set(kHistoryPath, value, metadata::Version{*stored.version})
-                           : co_await session->create(kHistoryPath, value);
+        Result<metadata::ChangeId> written;
+        if (stored.version)
+            written = co_await session->set(kHistoryPath, value, metadata::Version{*stored.version});
+        else
+            written = co_await session->create(kHistoryPath, value);
         if (written) co_return stored.version ? *stored.version + 1 : 0;
         if (!written.error().is(ErrorCode::kAlreadyExists)) co_return written.error();
         co_return Error{ErrorCode::kVersionMismatch, written.error().detail()};

@@ -267,9 +267,11 @@ Task<Result<std::uint32_t>> new_node_number(Runtime runtime, metadata::Sessions&
                 const auto number = static_cast<std::uint32_t>(std::max<std::uint64_t>({counter.next(), wanted, 1}));
                 counter.set_version(1);
                 counter.set_next(number + 1);
-                const Result<metadata::ChangeId> taken =
-                    node ? co_await store.set(path, counter.SerializeAsString(), node->stat.version)
-                         : co_await store.create(path, counter.SerializeAsString());
+                Result<metadata::ChangeId> taken;
+                if (node)
+                    taken = co_await store.set(path, counter.SerializeAsString(), node->stat.version);
+                else
+                    taken = co_await store.create(path, counter.SerializeAsString());
                 if (taken) co_return number;
                 const bool other =
                     taken.error().is(ErrorCode::kVersionMismatch) || taken.error().is(ErrorCode::kAlreadyExists);

@@ -30,7 +30,11 @@ Task<void> LiveQueue::write_letters() {
     Result<TopicHandle> topic =
         Error{ErrorCode::kFailedPrecondition, "the group reads that topic itself; name another"};
     if (target != name_.topic->name) topic = co_await service_.find_letter_topic(name_.scope, target);
-    const Result<void> written = topic ? co_await write_letters_to(*topic) : topic.error();
+    Result<void> written = ok();
+    if (topic)
+        written = co_await write_letters_to(*topic);
+    else
+        written = topic.error();
     if (!is_open() || generation != generation_) co_return;
     if (written) {
         letter_trouble_.clear();
@@ -88,7 +92,8 @@ Task<Result<void>> LiveQueue::write_letters_to(TopicHandle target) {
     }
     for (const auto& [offset, hash] : hashes) window_->drop_bytes(offset, offset + 1);
     // Otherwise a record could have a letter, and still be accepted after a crash.
-    if (letters.empty() || !co_await container_->wait_settled(store())) co_return ok();
+    if (letters.empty()) co_return ok();
+    if (!co_await container_->wait_settled(store())) co_return ok();
     MR_CO_TRY_VOID(co_await service_.write(target, name_.index, std::move(letters)));
     if (!is_open() || generation != generation_) co_return ok();
     for (const auto& [offset, hash] : hashes) window_->bury(offset, hash);

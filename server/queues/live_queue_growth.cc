@@ -46,7 +46,8 @@ Task<Failure> list_loop_keys(Subrequest& subrequest, LiveQueues& live, const std
     const Deadline deadline = Deadline::after(subrequest.clock(), kOldKeysSyncLimit);
     for (const auto& [place, one] : lists) {
         const auto& [container, list] = one;
-        if (container && !co_await subrequest.settle(container, container->fact(container->admitted()), deadline))
+        if (!container) continue;
+        if (!co_await subrequest.settle(container, container->fact(container->admitted()), deadline))
             reply.MergeFrom(list);
     }
     co_return Failure{};

@@ -59,8 +59,8 @@ Task<Result<std::string>> Admission::Ticket::receive(telemetry::HttpCall& call, 
     // Bodies that waited with a part of their memory could block each other. So only a declared length waits.
     const std::size_t bytes_max = call.body.bytes_max();
     const std::uint64_t length = call.body.length().value_or(0);
-    if (length > kSmallBodyBytes && length <= bytes_max && !co_await body_.resize(length, clock, until)) {
-        co_return no_memory("bodies", all_.bodies_);
+    if (length > kSmallBodyBytes && length <= bytes_max) {
+        if (!co_await body_.resize(length, clock, until)) co_return no_memory("bodies", all_.bodies_);
     }
     const auto has_room = [this](std::size_t bytes) -> Result<void> {
         if (bytes <= std::max(kSmallBodyBytes, body_.amount()) || body_.try_resize(bytes)) return ok();
@@ -93,15 +93,16 @@ Task<std::optional<std::string>> Admission::Ticket::enter(telemetry::HttpCall& c
         co_return refuse(no_share(
             "the server holds at most " + std::to_string(all_.admitted_.limit()) + " requests at once", "try again"));
     }
-    if ((call.method == "POST" || call.method == "PUT") && call.body.is_undeclared() &&
-        co_await call.body.has_stray_bytes(is_event)) {
-        refusal_ = error_reply(411, "the body needs the header Content-Length or Transfer-Encoding: chunked");
-        co_return std::nullopt;
+    if ((call.method == "POST" || call.method == "PUT") && call.body.is_undeclared()) {
+        if (co_await call.body.has_stray_bytes(is_event)) {
+            refusal_ = error_reply(411, "the body needs the header Content-Length or Transfer-Encoding: chunked");
+            co_return std::nullopt;
+        }
     }
     Result<std::string> body = co_await receive(call, clock.now() + call.time);
     if (!body) co_return refuse(body.error());
-    if (lane_ == Lane::kFollowers || co_await place_.resize(1, clock, clock.now() + call.time))
-        co_return std::move(*body);
+    if (lane_ == Lane::kFollowers) co_return std::move(*body);
+    if (co_await place_.resize(1, clock, clock.now() + call.time)) co_return std::move(*body);
     if (lane_ == Lane::kAppends) {
         co_return refuse(no_share("the server runs at most " + std::to_string(kAppendsMax) + " appends at once",
                                   "try again, or send batches"));
@@ -129,7 +130,8 @@ Task<Result<void>> Admission::Ticket::hold_reply(std::size_t bytes, std::optiona
 }
 
 Task<void> Admission::Ticket::account_for(HttpResponse& response, MonotonicTime until) {
-    if (response.body.size() <= kSmallReplyBytes || !co_await hold_reply(response.body.size(), until)) co_return;
+    if (response.body.size() <= kSmallReplyBytes) co_return;
+    if (!co_await hold_reply(response.body.size(), until)) co_return;
     reply_->shrink(response.body.size());
     response.account = std::move(reply_);
 }

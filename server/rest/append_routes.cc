@@ -181,7 +181,11 @@ Answer append_events(Call& call) {
                                                   : position_of_hash(call.client.runtime.random.next());
     Result<events::Batch> batch = co_await batch_of(call, format, key);
     if (batch && call.query.contains("key")) batch->fields.front().key = call.text("key");
-    const Result<std::size_t> added = batch ? co_await fit_to_stream(call, *batch) : batch.error();
+    Result<std::size_t> added;
+    if (batch)
+        added = co_await fit_to_stream(call, *batch);
+    else
+        added = batch.error();
     if (!added && added.error().is(ErrorCode::kTooLarge)) co_return error_reply(413, added.error().detail());
     if (!added) co_return added.error();
     const std::size_t count = batch->events.size();

@@ -193,11 +193,14 @@ Task<Result<void>> Security::start_tls() {
         source.issues = !co_await has(secrets::kNode);
         source.certificate = secrets::path_in(directory_, source.issues ? secrets::kCa : secrets::kNode);
         source.key = secrets::path_in(directory_, source.issues ? secrets::kCaKey : secrets::kNodeKey);
-        if (source.issues && !co_await has(secrets::kCaKey)) {
-            co_return Error{ErrorCode::kFailedPrecondition,
-                            "'" + directory_ +
-                                "' has ca.pem, but neither ca.key nor node.pem. Issue this machine's certificate with "
-                                "'millrace secrets issue --node', or name one with --tls-cert"};
+        if (source.issues) {
+            if (!co_await has(secrets::kCaKey)) {
+                co_return Error{
+                    ErrorCode::kFailedPrecondition,
+                    "'" + directory_ +
+                        "' has ca.pem, but neither ca.key nor node.pem. Issue this machine's certificate with "
+                        "'millrace secrets issue --node', or name one with --tls-cert"};
+            }
         }
         if (!source.issues && !settings_.tls_names->empty()) {
             co_return Error{ErrorCode::kInvalidArgument,

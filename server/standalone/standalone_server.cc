@@ -198,9 +198,10 @@ Task<Result<std::unique_ptr<storage::LongTermStorage>>> StandaloneServer::guard(
     const std::string& place = opened->place();
     storage::limit_uploads(*opened, settings_.memory_shares().uploads);
     // A setting that names the directory leads a copy of the server to it too.
-    const bool is_inside = settings_.storage_root().empty() &&
-                           co_await run_blocking(runtime_.blocking, [&] { return lies_inside(place, data); });
-    if (is_inside) co_return std::move(opened);
+    if (settings_.storage_root().empty()) {
+        const bool is_inside = co_await run_blocking(runtime_.blocking, [&] { return lies_inside(place, data); });
+        if (is_inside) co_return std::move(opened);
+    }
     storage::HistoryOptions options{.name = "the server with " + describe_directory(data),
                                     .place = history_place(data, place, runtime_.clock.boot_id()),
                                     .is_known_alone = storage::directory_of_place(place).empty(),

@@ -277,7 +277,12 @@ Task<Result<void>> Preludes::Reading::take_window(const Span& span, std::int64_t
     place_.times.forget_before(at);
     if (!bytes_max && first) state_.places.put({partition_.name, first->offset}, {{}, span.segment, at, place_.times});
     // Only a reply's first event can be larger than the window.
-    if (needed > window_) is_full_ = !batches.empty() || !co_await reserve(needed);
+    if (needed > window_) {
+        if (batches.empty())
+            is_full_ = !co_await reserve(needed);
+        else
+            is_full_ = true;
+    }
     if (next != -1) co_return ok();
     if (end < span.end) {
         offset_ = span.offset_of(span.end);

@@ -45,7 +45,8 @@ struct Controller {
 
 Task<void> put_records(store::StreamStore& store, metadata::MetadataStore& metadata, std::string stream,
                        std::string epoch) {
-    MR_CHECK((co_await store.open()).ok() && (co_await store.create_scope(kStream.scope, {})).ok());
+    MR_CHECK((co_await store.open()).ok());
+    MR_CHECK((co_await store.create_scope(kStream.scope, {})).ok());
     const auto path = store::stream_path(kStream);
     const auto first_epoch = store::epoch_path(kStream, 0);
     const auto intent = store::intent_path(kStream);

@@ -105,7 +105,8 @@ protected:
             MR_CO_TRY_VOID(co_await writer->append(std::move(pieces)));
             MR_CO_TRY_VOID(co_await writer->hand_over());
         }
-        co_return finish ? co_await writer->finish() : ok();
+        if (finish) co_return co_await writer->finish();
+        co_return ok();
     }
     bool holds(ObjectName name, const Bytes& contents) {
         const Result<Bytes> read = run(storage_->read(name, 0, contents.size() + 1));

@@ -109,7 +109,9 @@ public:
                 co_return channel_body(done->reply);
             }
             if (from_the_server(done->status)) route->heard = runtime_.clock.now();
-            if (!moved && certainly_never_left(done->status) && co_await routes_->replace(route, deadline)) continue;
+            if (!moved && certainly_never_left(done->status)) {
+                if (co_await routes_->replace(route, deadline)) continue;
+            }
             if (std::optional<Error> refusal = co_await refusal_by_tls(route, done, deadline)) co_return *refusal;
             Error error = to_error(*done);
             if (error.is(ErrorCode::kTimedOut) && route->heard < begun) routes_->distrust(route);
@@ -130,10 +132,9 @@ private:
     Task<std::optional<Error>> refusal_by_tls(RoutePtr route, std::shared_ptr<OutgoingCall> call, Deadline deadline) {
         if (call->status.error_code() != grpc::StatusCode::UNAVAILABLE) co_return std::nullopt;
         if (!route->relay) {
-            if (!certainly_never_left(call->status) || !is_not_grpc(call->status.error_message()) ||
-                !co_await speaks_tls(runtime_, target_, deadline)) {
+            if (!certainly_never_left(call->status) || !is_not_grpc(call->status.error_message()))
                 co_return std::nullopt;
-            }
+            if (!co_await speaks_tls(runtime_, target_, deadline)) co_return std::nullopt;
             co_return Error{ErrorCode::kUnauthenticated, "the server at " + name_ +
                                                              " speaks TLS, and this client does not: use tls://" +
                                                              name_ + " and name the server's CA file (tls-ca)"};

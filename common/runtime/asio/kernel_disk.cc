@@ -307,7 +307,8 @@ public:
                            std::move(resume));
             });
         }
-        co_return committed ? std::move(*committed) : co_await commit_on_thread(offset, bytes);
+        if (committed) co_return std::move(*committed);
+        co_return co_await commit_on_thread(offset, bytes);
     }
     Task<Result<void>> zero_fill(std::uint64_t length) override {
         check_direct_arguments(*file_, 0, nullptr, length);

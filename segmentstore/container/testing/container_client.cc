@@ -181,7 +181,9 @@ Task<void> ContainerClient::check() {
 // Compares the segment, as a client sees it, with the model.
 Task<void> ContainerClient::check_segment(std::size_t name) {
     const std::string segment = name_of(name);
-    if (container_.must_recall(segment, {}) && !co_await recall(name, std::nullopt)) co_return;
+    if (container_.must_recall(segment, {})) {
+        if (!co_await recall(name, std::nullopt)) co_return;
+    }
     const ModelSegment* const found = find(name);
     const InfoOutcome info = container_.info(segment);
     if (info.status == Status::kStopped) co_return;
@@ -225,7 +227,9 @@ Task<void> ContainerClient::check_segment(std::size_t name) {
     // Truncated bytes are not compared.
     std::string bytes = expected.bytes.substr(0, static_cast<std::size_t>(expected.start));
     while (bytes.size() < expected.bytes.size()) {
-        if (container_.must_recall(segment, {}) && !co_await recall(name, std::nullopt)) co_return;
+        if (container_.must_recall(segment, {})) {
+            if (!co_await recall(name, std::nullopt)) co_return;
+        }
         ReadWait wait;
         const ReadOutcome read =
             co_await container_.read(segment, static_cast<std::int64_t>(bytes.size()), 300'000, wait);

@@ -103,9 +103,9 @@ Task<Result<FilePool::NewFile>> FilePool::take(std::uint64_t first_batch_bytes, 
         pace_.urgent = true;
         preparing_ = true;
         Result<void> made = co_await prepare_file();
-        if (!made && made.error().is(ErrorCode::kNoSpace) && may_use_reserve &&
-            co_await prepare_from_reserve(first_batch_bytes))
-            made = ok();
+        if (!made && made.error().is(ErrorCode::kNoSpace) && may_use_reserve) {
+            if (co_await prepare_from_reserve(first_batch_bytes)) made = ok();
+        }
         preparing_ = false;
         changed_.notify_all();
         watch_space();
@@ -200,7 +200,8 @@ Task<Result<void>> FilePool::prepare_from_reserve(std::uint64_t first_batch_byte
     const std::uint64_t part = std::min(kReserveFileBytes, std::max(reserve_.held() / 2, kLeastReserveFileBytes));
     std::uint64_t bytes = align_down(std::min(part, reserve_.held()));
     Error why{ErrorCode::kNoSpace, "the reserve of " + options_.directory + " is used up"};
-    while (bytes >= least && co_await reserve_.give(bytes)) {
+    while (bytes >= least) {
+        if (!co_await reserve_.give(bytes)) break;
         NewFile next;
         next.of_reserve = true;
         next.header = new_header(bytes, active_seq_);

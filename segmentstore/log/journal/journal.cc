@@ -401,9 +401,13 @@ bool JournalImpl::head_fits() const {
 }
 
 Task<Result<void>> JournalImpl::write_batch(ByteView batch, Sync sync) {
-    Result<void> written = sync == Sync::kNone   ? co_await active_.file->write_at(active_.end, batch)
-                           : sync == Sync::kHere ? co_await active_.file->write_and_sync_here(active_.end, batch)
-                                                 : co_await active_.file->write_and_sync(active_.end, batch);
+    Result<void> written = ok();
+    if (sync == Sync::kNone)
+        written = co_await active_.file->write_at(active_.end, batch);
+    else if (sync == Sync::kHere)
+        written = co_await active_.file->write_and_sync_here(active_.end, batch);
+    else
+        written = co_await active_.file->write_and_sync(active_.end, batch);
     if (written) {
         active_.end += batch.size();
         active_.last_batch = next_batch_++;

@@ -83,7 +83,8 @@ Task<Result<void>> LedgerAppender::confirm_ownership() {
     MR_CO_TRY(const Gate::Pass pass, gate_.enter());
     if (is_over()) co_return closed_error();
     const log::Index sent_before{next_ + sent_.size()};
-    const bool bookies_first = current_->proof_bytes() <= kProofBytesMax || co_await events_.is_record_busy();
+    bool bookies_first = current_->proof_bytes() <= kProofBytesMax;
+    if (!bookies_first) bookies_first = co_await events_.is_record_busy();
     if (is_over()) co_return closed_error();
     if (bookies_first) {
         const bool proven = co_await proven_by_bookies(sent_before, context_.runtime.clock.now() + kProofTimeout);

@@ -91,8 +91,10 @@ Task<Result<void>> LedgerLog::recover() {
     }
     Result<void> ready = co_await begun->wait();
     while (!is_over()) {
-        if (ready && !co_await ask(loop_, [&] { return appender_.copy_forward(tail.entries); }))
-            ready = Error{ErrorCode::kUnavailable, "the new ledger has no quorum"};
+        if (ready) {
+            if (!co_await ask(loop_, [&] { return appender_.copy_forward(tail.entries); }))
+                ready = Error{ErrorCode::kUnavailable, "the new ledger has no quorum"};
+        }
         if (ready) break;
         if (!ready.error().is(ErrorCode::kUnavailable)) co_return ready;
         co_await pause(kRollRetry);

@@ -40,8 +40,11 @@ Task<Result<Bytes>> read_from_members(Clock& clock, BookieWatch& watch, LedgerRu
         bool all_said_no = true;
         for (const BookieId& bookie : order) {
             Result<ConnectionPtr> connection = co_await watch.connect(bookie);
-            Result<Entry> read =
-                connection ? co_await watch.read_soon(*connection, run.id, entry) : Result<Entry>{connection.error()};
+            Result<Entry> read;
+            if (connection)
+                read = co_await watch.read_soon(*connection, run.id, entry);
+            else
+                read = connection.error();
             if (read) co_return in_one_piece(std::move(read->payload));
             const Error& error = read.error();
             if (error.is(ErrorCode::kClosed)) co_return error;

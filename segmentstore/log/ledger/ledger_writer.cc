@@ -100,7 +100,8 @@ Task<void> LedgerWriter::connect_loop(std::size_t member) {
         if (connected) {
             // The bookie may have restarted and lost a fence or its disk, so verify the entries that it confirmed.
             const bool must_check = m.newest != kNoEntry && !MR_MUTANT("ledger.no_check");
-            const Check outcome = must_check ? co_await check(member, *connected) : Check::kPassed;
+            Check outcome = Check::kPassed;
+            if (must_check) outcome = co_await check(member, *connected);
             if (is_over()) break;
             if (outcome == Check::kPassed && (*connected)->is_open()) {
                 if (must_check) watch_.trust(m.id);

@@ -408,9 +408,11 @@ Task<Result<LedgerId>> LogNode::new_ledger() {
         const std::uint64_t begin = std::max<std::uint64_t>(counter.next(), lowest);
         counter.set_version(1);
         counter.set_next(begin + kIdsTogether);
-        const Result<metadata::ChangeId> taken =
-            node ? co_await session->set(path, counter.SerializeAsString(), node->stat.version)
-                 : co_await session->create(path, counter.SerializeAsString());
+        Result<metadata::ChangeId> taken;
+        if (node)
+            taken = co_await session->set(path, counter.SerializeAsString(), node->stat.version);
+        else
+            taken = co_await session->create(path, counter.SerializeAsString());
         // If the answer was lost, these ids are given up.
         if (taken) {
             shared.next_id = begin;

@@ -154,11 +154,12 @@ TEST_P(LogRecordsOnce, RefuseAnOwnerThatWasReplaced) {
         expect_agreement(kLog);
         const std::string before = record_node(kLog)->value;
         for (int call = 0; call < 5; ++call) {
-            const Result<void> refused = call == 0   ? co_await (*old)->prepare(kMembers, 2)
-                                         : call == 1 ? co_await (*old)->switch_to_prepared(kNoEntry, 0, log::Index{1})
-                                         : call == 2 ? co_await (*old)->truncate(log::Index{1}, {})
-                                         : call == 3 ? co_await (*old)->finish(kNoEntry, 0, log::Index{1})
-                                                     : co_await (*old)->confirm();
+            Result<void> refused = ok();
+            if (call == 0) refused = co_await (*old)->prepare(kMembers, 2);
+            if (call == 1) refused = co_await (*old)->switch_to_prepared(kNoEntry, 0, log::Index{1});
+            if (call == 2) refused = co_await (*old)->truncate(log::Index{1}, {});
+            if (call == 3) refused = co_await (*old)->finish(kNoEntry, 0, log::Index{1});
+            if (call == 4) refused = co_await (*old)->confirm();
             EXPECT_FALSE(refused.ok()) << call;
             if (refused) continue;
             EXPECT_EQ(refused.error().to_string(), "fenced: log 3 was taken over by b, in epoch 2") << call;
@@ -190,8 +191,9 @@ TEST_P(LogRecordsOnce, NameALedgerThatAnotherProgramChanged) {
 TEST_P(LogRecordsOnce, EndALedgerThatAnotherProgramHasEnded) {
     world_.run([this]() -> Task<void> {
         auto owned = co_await a_.records->claim(kLog, kMembers, 2);
-        EXPECT_TRUE(owned.ok() && (co_await (*owned)->switch_to_prepared(kNoEntry, 0, log::Index{1})).ok());
+        EXPECT_TRUE(owned.ok());
         if (!owned) co_return;
+        EXPECT_TRUE((co_await (*owned)->switch_to_prepared(kNoEntry, 0, log::Index{1})).ok());
         const auto roll = [&](bookkeeper::LedgerState state, EntryId last) -> Task<Result<void>> {
             EXPECT_TRUE((co_await (*owned)->prepare(kMembers, 2)).ok());
             const LogRecord& record = (*owned)->record();

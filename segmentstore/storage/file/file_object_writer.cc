@@ -61,7 +61,8 @@ Task<Result<void>> FileObjectWriter::flush(std::size_t bytes) {
     }
     const ByteView blocks = gather(bytes, lease ? lease->buffer() : small_buffer_);
     Result<void> wrote = co_await file_->write_at(written_, blocks);
-    while (!wrote && co_await storage_.make_space(wrote.error().code(), claim_, blocks.size())) {
+    while (!wrote) {
+        if (!co_await storage_.make_space(wrote.error().code(), claim_, blocks.size())) break;
         wrote = co_await file_->write_at(written_, blocks);
     }
     // Whatever the fate of this write, the object has not appeared.

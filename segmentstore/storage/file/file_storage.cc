@@ -90,7 +90,8 @@ Task<void> FileStorage::keep_space(std::uint64_t reserve, std::uint64_t keep_fre
 
 // Checks the mark first, so that it never fills an empty mount point.
 Task<void> FileStorage::fill_reserve() {
-    if (!reserve_.whole() && co_await check_mark()) co_await reserve_.fill();
+    if (reserve_.whole()) co_return;
+    if (co_await check_mark()) co_await reserve_.fill();
 }
 
 Task<void> FileStorage::check_free_space() {
@@ -164,7 +165,8 @@ Task<Result<std::unique_ptr<ObjectWriter>>> FileStorage::create(ObjectName name,
     MR_CO_TRY_VOID(co_await check_mark());
     if (!directories_.contains(directory)) {
         Result<void> made = co_await runtime_.remote_disk.create_directories(directory);
-        while (!made && co_await make_space(made.error().code(), claim, kNameBytes)) {
+        while (!made) {
+            if (!co_await make_space(made.error().code(), claim, kNameBytes)) break;
             made = co_await runtime_.remote_disk.create_directories(directory);
         }
         MR_CO_TRY_VOID(made);
@@ -177,7 +179,8 @@ Task<Result<std::unique_ptr<ObjectWriter>>> FileStorage::create(ObjectName name,
     if (!taken.error().is(ErrorCode::kNotFound)) co_return taken.error();
     const OpenOptions anew{.mode = OpenMode::kCreate, .direct = true};
     auto file = co_await runtime_.remote_disk.open(FileObjectWriter::unfinished(path), anew);
-    while (!file && co_await make_space(file.error().code(), claim, kNameBytes)) {
+    while (!file) {
+        if (!co_await make_space(file.error().code(), claim, kNameBytes)) break;
         file = co_await runtime_.remote_disk.open(FileObjectWriter::unfinished(path), anew);
     }
     if (!file) {

@@ -100,7 +100,9 @@ Task<Result<void>> HistoryFolder::announce_new_owner(std::string owner) {
 
 Task<std::string> HistoryFolder::new_owner(Runtime runtime) {
     const bool needs_word = !MR_MUTANT("history.any_mark_is_a_recovery");
-    if (needs_word && !co_await storage_.read_document(folder_ + "/" + kTakenName)) co_return "";
+    if (needs_word) {
+        if (!co_await storage_.read_document(folder_ + "/" + kTakenName)) co_return "";
+    }
     // The recovery may have died before it changed the id.
     const auto now = co_await open_storage(runtime, storage_.place());
     if (!now || (*now)->id() == storage_.id()) co_return "";

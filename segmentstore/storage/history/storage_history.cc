@@ -324,7 +324,8 @@ Task<void> StorageHistory::prepare_rest() {
 Task<void> StorageHistory::keep_listening() {
     while (!stopping_ && !lost_) {
         co_await stopped_.wait_until(runtime_.clock, runtime_.clock.now() + kHistoryPoll);
-        if (stopping_ || co_await listen() || lost_) continue;
+        if (stopping_) continue;
+        if (co_await listen() || lost_) continue;
         const std::string owner = co_await folder_.new_owner(runtime_);
         if (owner.empty() || MR_MUTANT("history.outlives_recovery")) continue;
         (void)lose("a recovery or an import has given the long-term storage '" + storage_->place() + "' to " + owner +
@@ -336,7 +337,8 @@ Task<void> StorageHistory::keep_listening() {
 Task<void> StorageHistory::keep_extending() {
     Clock& clock = runtime_.clock;
     while (!stopping_ && !lost_) {
-        const bool is_current = !keeper_->may_have_changed() || co_await refresh();
+        bool is_current = true;
+        if (keeper_->may_have_changed()) is_current = (co_await refresh()).ok();
         const std::uint64_t newest = record().newest.number;
         std::uint64_t needed = record().wanted;
         if (is_asked_ || (behind_ && !keeper_->is_shared())) needed = std::max(needed, newest + 1);

@@ -140,8 +140,9 @@ Task<Result<void>> BookmarkWorld::copy_in_group(GroupApp& app, GroupReaderOption
         if (next && !next->ok()) co_return next->error();
         const Outcome outcome = next ? (*next)->outcome : Outcome::kCommitDue;
         app.at_end = outcome == Outcome::kEndOfStream;
-        if (outcome == Outcome::kEvent && !co_await copy_event(app, std::string{as_text((*next)->event.payload)}))
-            break;
+        if (outcome == Outcome::kEvent) {
+            if (!co_await copy_event(app, std::string{as_text((*next)->event.payload)})) break;
+        }
         if (outcome == Outcome::kRejoined) {
             ++app.rejoins;
             co_await drop_work(app);

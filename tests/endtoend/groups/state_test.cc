@@ -69,7 +69,11 @@ public:
         app.session = &sessions.emplace_back();
         world.spawn_on(app.node, [this, &app, options]() -> Task<void> {
             auto worker = co_await WorkerCore::join(app.core, kGroup, options);
-            const Result<void> done = worker ? co_await work(app, **worker) : Result<void>{worker.error()};
+            Result<void> done = ok();
+            if (worker)
+                done = co_await work(app, **worker);
+            else
+                done = worker.error();
             if (!done) app.error = done.error();
             if (worker && !app.killed) (void)co_await (*worker)->leave();
             if (worker) co_await (*worker)->member().stop();

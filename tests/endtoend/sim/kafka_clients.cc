@@ -269,7 +269,8 @@ Task<void> jump_around(KafkaCaller& caller) {
         co_await caller.pause(100, 2000);
         const std::int32_t partition = caller.any_partition();
         const std::string node = co_await caller.find_leader(partition);
-        if (node.empty() || !co_await list_offset(caller, node, partition, kEarliestOffset)) continue;
+        if (node.empty()) continue;
+        if (!co_await list_offset(caller, node, partition, kEarliestOffset)) continue;
         const auto [start, end] = caller.scene.topic.known(partition);
         if (end <= start) continue;
         const Positions anywhere{{partition, static_cast<std::int64_t>(caller.random.between(start, end))}};

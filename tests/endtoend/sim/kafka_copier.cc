@@ -115,7 +115,8 @@ private:
 Task<void> Copier::run(bool is_main) {
     const auto lives = [&] { return !scene_.is_over && (is_main || scene_.has_faults); };
     while (lives()) {
-        bool works = co_await init(random_.one_in(2)) && co_await fetch_positions();
+        bool works = co_await init(random_.one_in(2));
+        if (works) works = co_await fetch_positions();
         while (works && lives()) works = co_await copy_some();
         co_await input_.pause(0, random_.one_in(2) ? 500 : 6000);
     }
@@ -123,7 +124,8 @@ Task<void> Copier::run(bool is_main) {
 
 Task<void> Copier::abandon() {
     while (!scene_.is_over) {
-        if (co_await init(false) && co_await write(checker_.will_begin({transactor_.id, 0}, 0, 0), 10)) co_return;
+        if (!co_await init(false)) continue;
+        if (co_await write(checker_.will_begin({transactor_.id, 0}, 0, 0), 10)) co_return;
     }
 }
 
@@ -164,7 +166,8 @@ Task<bool> Copier::copy_some() {
     offset.topics[0].partitions[0].committed_metadata = std::to_string(number);
     if (!co_await write(number, std::min<std::size_t>(records.size(), 12))) co_return false;
     if (!co_await insist<AddOffsetsToTxnResponse>(coordinator_, transactor_.add_group(transactor_.id))) co_return false;
-    if (!co_await survives() || !co_await insist<TxnOffsetCommitResponse>(group_, offset)) co_return false;
+    if (!co_await survives()) co_return false;
+    if (!co_await insist<TxnOffsetCommitResponse>(group_, offset)) co_return false;
     if (!co_await survives()) co_return false;
     const bool commits = !scene_.has_faults || !random_.one_in(4);
     if (commits) checker_.will_commit(number);
@@ -181,13 +184,15 @@ Task<bool> Copier::write(std::size_t transaction, std::size_t records) {
     while (records > 0 && !scene_.is_over) {
         const std::int32_t partition = output_.any_partition();
         if ((co_await output_.find_leader(partition)).empty()) continue;
-        if (added.insert(partition).second &&
-            !co_await insist<AddPartitionsToTxnResponse>(coordinator_, transactor_.add(kOutputTopic, {partition})))
-            co_return false;
+        if (added.insert(partition).second) {
+            if (!co_await insist<AddPartitionsToTxnResponse>(coordinator_, transactor_.add(kOutputTopic, {partition})))
+                co_return false;
+        }
         std::vector<std::string> values(random_.between(1, records + 1));
         for (std::string& value : values) value = checker_.next_value(transaction, partition);
         records -= values.size();
-        if (!co_await survives() || !co_await write_to(partition, values)) co_return false;
+        if (!co_await survives()) co_return false;
+        if (!co_await write_to(partition, values)) co_return false;
     }
     co_return true;
 }

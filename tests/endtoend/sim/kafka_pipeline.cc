@@ -232,7 +232,10 @@ bool KafkaPipeline::settle() {
     if (!wait("the quitter", kClientsWithin, [this] { return writers_ == 0; })) return false;
     for (const Shape* const shape : {&input_, &output_}) {
         const auto renew = [this, shape](KafkaCaller& caller) -> Task<void> {
-            while (!scene_.is_over && !co_await scale(shape->stream, true)) co_await caller.pause(100, 1000);
+            while (!scene_.is_over) {
+                if (co_await scale(shape->stream, true)) break;
+                co_await caller.pause(100, 1000);
+            }
         };
         start_job("the last scaler of " + shape->stream.stream, renew, &client_host_);
     }

@@ -116,7 +116,8 @@ bool KafkaWorkload::read_again() {
         start("the auditor of " + group.id, [this, &group, audited](KafkaCaller& caller) -> Task<void> {
             while (!scene_.is_over) {
                 const std::string node = co_await caller.find_coordinator(group.id);
-                if (!node.empty() && co_await fetch_offsets(caller, node, group)) break;
+                if (node.empty()) continue;
+                if (co_await fetch_offsets(caller, node, group)) break;
             }
             ++*audited;
             if (group.checker.is_steady()) MR_PROBE("endtoend.group_never_rebalanced");
