@@ -6,7 +6,6 @@ if(NOT CMAKE_CXX_COMPILER_ID STREQUAL "Clang" OR CMAKE_CXX_COMPILER_VERSION VERS
   message(FATAL_ERROR
     "Millrace needs clang 22 (Debian 12: apt-get install clang-22; scripts/install-build.sh does it) "
     "but found ${CMAKE_CXX_COMPILER_ID} ${CMAKE_CXX_COMPILER_VERSION}. "
-    "GCC 16.2 miscompiles co_await in a conditional expression. "
     "Configure with a preset (cmake --preset release) or -DCMAKE_CXX_COMPILER=clang++-22. "
     "A project with another compiler uses the installed client library: find_package(Millrace).")
 endif()
