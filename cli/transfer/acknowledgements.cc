@@ -6,7 +6,7 @@
 namespace millrace::cli {
 
 void Acknowledgements::ended(std::uint64_t number, bool acknowledged) {
-    const client::MutexLock lock{mutex_};
+    const MutexLock lock{mutex_};
     if (++ended_ >= awaited_) {
         awaited_ = kNobodyWaits;
         enough_.notify_all();
@@ -17,7 +17,7 @@ void Acknowledgements::ended(std::uint64_t number, bool acknowledged) {
 }
 
 void Acknowledgements::pass_over(std::uint64_t number) {
-    const client::MutexLock lock{mutex_};
+    const MutexLock lock{mutex_};
     note_stored(number);
 }
 
@@ -33,7 +33,7 @@ void Acknowledgements::note_stored(std::uint64_t number) {
 
 void Acknowledgements::wait_until_ended(std::uint64_t count, std::chrono::nanoseconds duration) {
     const std::int64_t end_ns = now_ns() + duration.count();
-    const client::MutexLock lock{mutex_};
+    const MutexLock lock{mutex_};
     while (ended_ < count) {
         const std::chrono::nanoseconds left{end_ns - now_ns()};
         if (left.count() <= 0) break;
@@ -44,7 +44,7 @@ void Acknowledgements::wait_until_ended(std::uint64_t count, std::chrono::nanose
 }
 
 Acknowledgements::Totals Acknowledgements::totals() const {
-    const client::MutexLock lock{mutex_};
+    const MutexLock lock{mutex_};
     return {ended_, acknowledged_, last_, behind_.size()};
 }
 

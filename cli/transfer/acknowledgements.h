@@ -9,7 +9,7 @@
 #include <cstdint>
 #include <deque>
 
-#include "client/bridge/mutex.h"
+#include "common/base/mutex.h"
 
 namespace millrace::cli {
 
@@ -39,8 +39,8 @@ private:
 
     void note_stored(std::uint64_t number) MR_REQUIRES(mutex_);
 
-    mutable client::Mutex mutex_;
-    client::Condition enough_;
+    mutable Mutex mutex_;
+    ConditionVariable enough_;
     std::uint64_t awaited_ MR_GUARDED_BY(mutex_) = kNobodyWaits;
     std::uint64_t ended_ MR_GUARDED_BY(mutex_) = 0;
     std::uint64_t acknowledged_ MR_GUARDED_BY(mutex_) = 0;

@@ -10,7 +10,7 @@
 #include <utility>
 
 #include "client/bridge/fork.h"
-#include "client/bridge/mutex.h"
+#include "common/base/mutex.h"
 #include "common/base/result.h"
 #include "common/runtime/executor.h"
 
@@ -35,7 +35,7 @@ Result<T> block_on(const Home& home, UniqueFunction<Task<Result<T>>()> start) {
     }
     struct Meeting {
         Mutex mutex;
-        Condition arrived;
+        ConditionVariable arrived;
         std::optional<Result<T>> result MR_GUARDED_BY(mutex);
     };
     auto meeting = std::make_shared<Meeting>();

@@ -79,7 +79,7 @@ struct ByteSender final : Drain {
     Gate gate;
     Signal settled;
     Mutex mutex;
-    Condition progress;
+    ConditionVariable progress;
     ByteBuffer queued MR_GUARDED_BY(mutex);
     bool sending MR_GUARDED_BY(mutex) = false;
     std::optional<Error> failure MR_GUARDED_BY(mutex);

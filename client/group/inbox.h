@@ -9,9 +9,9 @@
 #include <functional>
 #include <memory>
 
-#include "client/bridge/mutex.h"
 #include "client/bridge/ready.h"
 #include "client/group/leases.h"
+#include "common/base/mutex.h"
 #include "common/runtime/signal.h"
 #include "millrace/reader_group.h"
 
@@ -134,7 +134,7 @@ private:
     const std::function<void()> progressed_;
     std::set<StreamName> streams_;  // only grows
     Mutex mutex_;
-    Condition condition_;
+    ConditionVariable condition_;
     bool changed_ MR_GUARDED_BY(mutex_) = false;
     bool is_interrupted_ MR_GUARDED_BY(mutex_) = false;
     Ready ready_ MR_GUARDED_BY(mutex_);

@@ -14,10 +14,10 @@
 #include <variant>
 #include <vector>
 
-#include "client/bridge/mutex.h"
 #include "client/bridge/ready.h"
 #include "common/base/bytes.h"
 #include "common/base/error.h"
+#include "common/base/mutex.h"
 #include "common/model/segment_name.h"
 
 namespace millrace::client {
@@ -72,7 +72,7 @@ public:
 private:
     const std::function<void()> arrived_;
     Mutex mutex_;
-    Condition filled_;
+    ConditionVariable filled_;
     bool waiting_ MR_GUARDED_BY(mutex_) = false;
     bool is_interrupted_ MR_GUARDED_BY(mutex_) = false;
     Ready ready_ MR_GUARDED_BY(mutex_);

@@ -54,7 +54,7 @@ private:
     bool full() const MR_REQUIRES(mutex_) { return requests_ >= 1024 || bytes_ >= 64 * 1024 * 1024; }
 
     Mutex mutex_;
-    Condition changed_;
+    ConditionVariable changed_;
     std::vector<Request> arrived_ MR_GUARDED_BY(mutex_);
     std::size_t requests_ MR_GUARDED_BY(mutex_) = 0;
     std::size_t bytes_ MR_GUARDED_BY(mutex_) = 0;

@@ -67,7 +67,7 @@ public:
         MR_TRY_VOID(not_at_home("write_and_wait"));
         struct Meeting {
             Mutex mutex;
-            Condition arrived;
+            ConditionVariable arrived;
             std::optional<Result<void>> outcome MR_GUARDED_BY(mutex);
         };
         const auto meeting = std::make_shared<Meeting>();

@@ -14,10 +14,10 @@
 #include <unordered_map>
 #include <vector>
 
-#include "client/bridge/mutex.h"
 #include "client/bridge/ready.h"
 #include "client/control/controller_client.h"
 #include "client/writer/block.h"
+#include "common/base/mutex.h"
 #include "common/base/result.h"
 #include "common/model/key_range.h"
 #include "common/runtime/random.h"
@@ -150,8 +150,8 @@ private:
     const std::optional<std::chrono::milliseconds> wait_timeout_;
 
     Mutex mutex_;
-    Condition space_;
-    Condition settled_;
+    ConditionVariable space_;
+    ConditionVariable settled_;
     Ready ready_ MR_GUARDED_BY(mutex_);
     std::size_t waiting_for_space_ MR_GUARDED_BY(mutex_) = 0;
     std::size_t waiting_for_flush_ MR_GUARDED_BY(mutex_) = 0;

@@ -16,7 +16,7 @@
 #include <boost/asio/steady_timer.hpp>
 
 #include "common/base/check.h"
-#include "common/runtime/asio/mutex.h"
+#include "common/base/mutex.h"
 
 namespace millrace {
 

@@ -10,7 +10,7 @@
 #include <functional>
 #include <thread>
 
-#include "common/runtime/asio/mutex.h"
+#include "common/base/mutex.h"
 
 namespace boost::asio {
 class io_context;

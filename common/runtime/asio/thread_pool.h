@@ -10,7 +10,7 @@
 #include <thread>
 #include <vector>
 
-#include "common/runtime/asio/mutex.h"
+#include "common/base/mutex.h"
 #include "common/runtime/blocking_pool.h"
 
 namespace millrace {

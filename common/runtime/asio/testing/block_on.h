@@ -7,7 +7,7 @@
 #include <type_traits>
 #include <utility>
 
-#include "common/runtime/asio/mutex.h"
+#include "common/base/mutex.h"
 #include "common/runtime/executor.h"
 #include "common/runtime/task.h"
 
