@@ -46,11 +46,6 @@ public:
     virtual Task<Result<void>> sync() = 0;
     // write_at, then sync, as one step.
     virtual Task<Result<void>> write_and_sync(std::uint64_t offset, ByteView bytes) = 0;
-    // Like write_and_sync(), but blocks the calling thread. Use it when the thread is otherwise idle and the disk is
-    // fast: it saves two thread switches, about half the time of a short sync.
-    virtual Task<Result<void>> write_and_sync_here(std::uint64_t offset, ByteView bytes) {
-        return write_and_sync(offset, bytes);
-    }
     // Fills the file with exactly `length` zero bytes and syncs it. The zeros are written, not just allocated, so later
     // overwrites need no metadata update and cannot fail on a full disk.
     virtual Task<Result<void>> zero_fill(std::uint64_t length) = 0;

@@ -6,7 +6,7 @@ millrace_library(log
     journal/format.cc journal/journal.cc journal/journal_file.cc journal/journal_view.cc journal/recovery.cc
     journal/rotation.cc journal/salvage.cc journal/single_log.cc
   USES runtime model telemetry base)
-millrace_test(log SOURCES journal/format_test.cc journal/journal_test.cc journal/commit_place_test.cc journal/entry_reader_test.cc
+millrace_test(log SOURCES journal/format_test.cc journal/journal_test.cc journal/entry_reader_test.cc
   journal/sync_interval_test.cc journal/fill_pace_test.cc USES log sim)
 millrace_test(log_sim SOURCES journal/journal_sim_test.cc journal/testing/journal_workload.cc USES log sim LABELS sim SANITIZER none OPTIMIZED)
 millrace_test(log_disk SOURCES journal/journal_disk_test.cc USES log runtime_asio LABELS conformance)

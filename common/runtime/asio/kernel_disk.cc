@@ -15,7 +15,6 @@
 #include <charconv>
 #include <cstdio>
 #include <filesystem>
-#include <optional>
 #include <string_view>
 #include <system_error>
 #include <utility>
@@ -296,19 +295,6 @@ public:
         const bool is_async = takes_async_ && direct() && bytes.size() <= kAsyncBytesMax &&
                               file_->synced_changes == file_->changes && loop_.is_on_loop();
         return is_async ? commit_async(offset, bytes) : commit_on_thread(offset, bytes);
-    }
-    Task<Result<void>> write_and_sync_here(std::uint64_t offset, ByteView bytes) override {
-        check_direct_arguments(*file_, offset, bytes.data(), bytes.size());
-        std::optional<Result<void>> committed;
-        if (loop_.is_on_loop()) {
-            co_await suspend([&](UniqueFunction<void()> resume) {
-                loop_.call([&, file = file_,
-                            priority = goes_first_] { committed = commit_bytes(*file, offset, bytes, priority); },
-                           std::move(resume));
-            });
-        }
-        if (committed) co_return std::move(*committed);
-        co_return co_await commit_on_thread(offset, bytes);
     }
     Task<Result<void>> zero_fill(std::uint64_t length) override {
         check_direct_arguments(*file_, 0, nullptr, length);

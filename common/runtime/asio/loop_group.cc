@@ -53,8 +53,8 @@ public:
         began_ = now;
         elsewhere_ = {};
     }
-    // A loop has mostly waited for the main thread. CPU time does not show that if the thread blocks in a sync, or if
-    // other programs use its core.
+    // A loop has mostly waited for the main thread. CPU time does not show that if the thread waits for its disk, or
+    // if other programs use its core.
     void note_long_waits(std::chrono::nanoseconds now) {
         const MutexLock lock{mutex_};
         avoid_main_until_ = now + kAvoidMainFor;

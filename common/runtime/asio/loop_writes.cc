@@ -40,13 +40,6 @@ void LoopWrites::close() {
 
 bool LoopWrites::is_on_loop() const { return io_.get_executor().running_in_this_thread(); }
 
-void LoopWrites::call(std::function<void()> blocking, UniqueFunction<void()> done) {
-    boost::asio::post(io_, [this, blocking = std::move(blocking), done = std::move(done)]() mutable {
-        standby_->cover(blocking);
-        done();
-    });
-}
-
 bool LoopWrites::is_set_up() {
     if (!context_) {
         context_ = 0;

@@ -32,8 +32,6 @@ public:
 
     // Whether the calling thread runs the loop just now.
     bool is_on_loop() const;
-    // Makes a blocking call soon, unless Standby::cover() declines, and then calls `done`.
-    void call(std::function<void()> blocking, UniqueFunction<void()> done);
     // Writes to a file with direct I/O. Unlike fdatasync, this does not make the file's earlier writes durable.
     void write_durably(int fd, std::uint64_t offset, ByteView bytes, Done done);
 

@@ -61,8 +61,7 @@ LedgerStore::LedgerStore(Runtime runtime, BookieOptions options) : runtime_{runt
     variant.entry_bytes_max = kEntryBytesMax;
     variant.salvage = true;
     variant.numbers_only_rise = true;
-    // The same thread may send the entry to the other bookies, whose answers must not wait for this disk.
-    variant.may_sync_here = false;
+    variant.yields_between_commits = false;
     variant.gather_max = options_.gather_max;
     variant.on_entry = [this](std::uint32_t lane, log::Index index, ByteView body) {
         if (const auto name = name_of_entry(body)) replayed_[lane].push_back({index.number(), *name});

@@ -7,6 +7,7 @@
 
 #include "common/base/crc32c_pieces.h"
 #include "common/runtime/assert_on.h"
+#include "common/runtime/executor.h"
 #include "common/runtime/mutant.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/log/journal/journal_impl.h"
@@ -25,7 +26,11 @@ constexpr std::uint64_t kReserveMax = 1024 * 1024;
 constexpr std::uint64_t kReserveFraction = 8;
 // Record headers have their own limit, this fraction of batch_bytes_max, so entries can use all of batch_bytes_max.
 constexpr std::uint64_t kHeaderPart = 16;
-// After a long turn of the loop between two commits, the journal offers none for this many times as long.
+// The loop gets a turn between two commits only if the second has at most this many bytes so far.
+constexpr std::size_t kTurnBytesMax = 64 * 1024;
+// A turn is long if a fast disk could have made a commit meanwhile.
+constexpr std::chrono::microseconds kLongTurn{400};
+// After a long turn, the journal offers none for this many times as long.
 constexpr int kRestPerLongTurn = 20;
 constexpr std::chrono::nanoseconds kTurnRestMax = std::chrono::milliseconds{100};
 
@@ -238,19 +243,15 @@ Task<void> JournalImpl::commit_loop() {
             if (const auto end = gathering_.begin(was_idle)) co_await gather_until(*end);
             // The logs hold their newest operations back until the last commit has completed. Let them add those now,
             // or they would miss this commit. A loop with many busy connections would leave the disk idle for too long.
-            if (variant_.may_sync_here && !was_idle && queue_bytes_ <= CommitPlace::kBytesMax &&
+            if (variant_.yields_between_commits && !was_idle && queue_bytes_ <= kTurnBytesMax &&
                 runtime_.clock.now() >= next_turn) {
                 const MonotonicTime began = runtime_.clock.now();
                 co_await yield();
                 const std::chrono::nanoseconds took = runtime_.clock.now() - began;
-                if (took > CommitPlace::kFastCommit)
-                    next_turn = began + std::min(kRestPerLongTurn * took, kTurnRestMax);
+                if (took > kLongTurn) next_turn = began + std::min(kRestPerLongTurn * took, kTurnRestMax);
             }
-            bool may_block = false;
-            if (variant_.may_sync_here)
-                may_block = co_await place_.may_commit_here(queue_.size(), queue_bytes_, was_idle);
             if (variant_.on_commit) committing_since_ = runtime_.clock.now();
-            co_await commit_some(may_block);
+            co_await commit_some();
             if (options_.on_written) options_.on_written();
             committing_since_.reset();
             was_idle = queue_.empty();
@@ -286,7 +287,7 @@ Task<void> JournalImpl::gather_until(MonotonicTime end) {
     if (has_gathered_enough() || !is_urgent()) gathering_.end(has_gathered_enough());
 }
 
-Task<void> JournalImpl::commit_some(bool may_block) {
+Task<void> JournalImpl::commit_some() {
     if (!head_fits()) {
         const Result<void> rotated = co_await rotate(queue_.front()->may_use_reserve);
         if (!rotated && !rotated.error().is(ErrorCode::kNoSpace)) {
@@ -336,10 +337,7 @@ Task<void> JournalImpl::commit_some(bool may_block) {
     const MonotonicTime began = runtime_.clock.now();
 
     const bool ahead = MR_MUTANT("journal.acknowledge_before_sync");
-    const bool here = may_block && body_bytes <= CommitPlace::kBytesMax;
-    const Result<void> durable = co_await write_batch(bytes, ahead  ? Sync::kNone
-                                                             : here ? Sync::kHere
-                                                                    : Sync::kOnDiskThread);
+    const Result<void> durable = co_await write_batch(bytes, !ahead);
     if (!durable) {
         for (const PendingPtr& pending : batch) {
             pending->done.set(Error{ErrorCode::kIo, "journal: " + durable.error().detail(), Fate::kUnknown});
@@ -357,7 +355,6 @@ Task<void> JournalImpl::commit_some(bool may_block) {
     synced_through_ = active_.last_batch;
     witness_due_ = true;
     const std::chrono::nanoseconds took = runtime_.clock.now() - began;
-    place_.committed(body_bytes, took, here);
     metrics_.commit_seconds.observe(std::chrono::duration<double>{took}.count());
     if (variant_.on_commit) variant_.on_commit(took);
     publish(batch, locations);
@@ -400,14 +397,10 @@ bool JournalImpl::head_fits() const {
            fits(batch_bytes(1, head.bytes), head.type == RecordType::kEntry ? entry_reserve() : kBlockBytes);
 }
 
-Task<Result<void>> JournalImpl::write_batch(ByteView batch, Sync sync) {
-    Result<void> written = ok();
-    if (sync == Sync::kNone)
-        written = co_await active_.file->write_at(active_.end, batch);
-    else if (sync == Sync::kHere)
-        written = co_await active_.file->write_and_sync_here(active_.end, batch);
-    else
-        written = co_await active_.file->write_and_sync(active_.end, batch);
+Task<Result<void>> JournalImpl::write_batch(ByteView batch, bool sync) {
+    File& file = *active_.file;
+    Task<Result<void>> write = sync ? file.write_and_sync(active_.end, batch) : file.write_at(active_.end, batch);
+    Result<void> written = co_await std::move(write);
     if (written) {
         active_.end += batch.size();
         active_.last_batch = next_batch_++;
@@ -471,7 +464,7 @@ Task<void> JournalImpl::write_witness(bool sync) {
     BatchHeader header = next_batch_header();
     const ByteView bytes = builder_.finish(header, active_.header.salt);
     active_.previous_crc = header.header_crc;
-    const Result<void> written = co_await write_batch(bytes, sync ? Sync::kOnDiskThread : Sync::kNone);
+    const Result<void> written = co_await write_batch(bytes, sync);
     if (!written) fail(written.error());
 }
 

@@ -16,7 +16,6 @@
 #include "common/runtime/signal.h"
 #include "segmentstore/log/erasure_timer.h"
 #include "segmentstore/log/journal/batch.h"
-#include "segmentstore/log/journal/commit_place.h"
 #include "segmentstore/log/journal/entry_index.h"
 #include "segmentstore/log/journal/entry_reader.h"
 #include "segmentstore/log/journal/file_pool.h"
@@ -121,14 +120,13 @@ private:
     Task<void> commit_loop();
     Task<void> gather_until(MonotonicTime end);
     bool has_gathered_enough() const;
-    Task<void> commit_some(bool may_block);
+    Task<void> commit_some();
     std::vector<PendingPtr> take_batch();
     bool fits(std::uint64_t batch, std::uint64_t kept_back = kBlockBytes) const;
     std::uint64_t entry_reserve() const;
     bool head_fits() const;
     bool may_enter_active(const Pending& pending) const { return pending.may_use_reserve || !active_.of_reserve; }
-    enum class Sync : std::uint8_t { kNone, kOnDiskThread, kHere };
-    Task<Result<void>> write_batch(ByteView batch, Sync sync);
+    Task<Result<void>> write_batch(ByteView batch, bool sync);
     void publish(const std::vector<PendingPtr>& batch, const std::vector<EntryLocation>& locations);
     void publish_entry(Pending& pending, EntryLocation location);
     Task<void> write_witness(bool sync);
@@ -186,7 +184,6 @@ private:
     std::uint64_t synced_through_ = 0;
     bool witness_due_ = false;
     std::optional<MonotonicTime> committing_since_;
-    CommitPlace place_{runtime_.clock};
     Gathering gathering_{runtime_.clock, runtime_.random, variant_.gather_max};
     Signal gathered_;  // ends the wait for more entries
 

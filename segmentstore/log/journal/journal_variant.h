@@ -32,8 +32,8 @@ struct JournalVariant {
     bool salvage = false;
     // Never reuse the number of a rewritten batch, so that durable_batches() never decreases.
     bool numbers_only_rise = false;
-    // Whether the sync of a small batch may block the executor (commit_place.h).
-    bool may_sync_here = true;
+    // Whether the loop takes a turn between two small commits, in which containers add what they have held back.
+    bool yields_between_commits = true;
     // The longest wait for more entries before a sync (gathering.h).
     std::chrono::nanoseconds gather_max{0};
     // Called during recovery for each intact entry, in order. The entry may turn out to be truncated.
