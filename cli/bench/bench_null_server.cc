@@ -9,6 +9,7 @@
 #include "cli/bench/null_server.h"
 #include "common/rpc/grpc/grpc_rpc.h"
 #include "common/runtime/asio/asio_runtime.h"
+#include "common/runtime/asio/server_loop.h"
 #include "server/os/machine.h"
 
 namespace millrace::cli {
@@ -51,7 +52,7 @@ Task<int> serve_null(AsioRuntime& asio, const CommandLine& line, NullServerArgum
 
 int bench_null_server(const CommandLine& line, const NullServerArguments& arguments) {
     raise_descriptor_limit();
-    AsioRuntime runtime;
+    AsioRuntime runtime{{.seed = std::nullopt, .tune_loop = tune_server_loop}};
     return runtime.run_main([&]() -> Task<int> { return serve_null(runtime, line, arguments); });
 }
 

@@ -9,6 +9,7 @@
 
 #include "common/auth/auth_service.h"
 #include "common/http/probe_pages.h"
+#include "common/runtime/asio/server_loop.h"
 #include "common/runtime/asio/thread_pool.h"
 #include "common/telemetry/log.h"
 #include "common/telemetry/log_writer.h"
@@ -120,6 +121,7 @@ int ServerProcess::run(const ServerSettings& settings, const std::optional<std::
     {
         AsioRuntimeOptions options;
         options.blocking_threads = 8;  // leaves threads for metadata while tables wait for RocksDB
+        options.tune_loop = tune_server_loop;
         AsioRuntime runtime{options};
         code = runtime.run_main([&]() -> Task<int> {
             ServerProcess process{runtime.bundle(), settings, node_host, as_json ? report_as_json : report};

@@ -2,9 +2,11 @@
 //
 // Loaded ahead of the C library (LD_PRELOAD), this counts the system calls of the write path. The counters have 8 bytes
 // each, in the order of Call, and live in the existing file $COUNTERS, which processes may share.
+// An asynchronous write counts only if its descriptor has O_DSYNC, because a kernel may ignore the write's own flags.
 // With $REFUSE_AIO, io_setup fails as under a strict seccomp profile.
 #include <dlfcn.h>
 #include <fcntl.h>
+#include <linux/aio_abi.h>
 #include <sys/mman.h>
 #include <sys/syscall.h>
 
@@ -25,6 +27,8 @@ Counter* const counters = static_cast<Counter*>(mmap(nullptr, kCalls * sizeof(Co
 void count(Call call) {
     if (counters != nullptr) ++counters[call];
 }
+
+bool is_synchronous(const iocb& write) { return (fcntl(static_cast<int>(write.aio_fildes), F_GETFL) & O_DSYNC) != 0; }
 
 }  // namespace
 
@@ -51,7 +55,7 @@ long counted_syscall(long number, long a, long b, long c, long d, long e, long f
         errno = EPERM;
         return -1;
     }
-    if (number == SYS_io_submit) count(kSubmit);
+    if (number == SYS_io_submit && is_synchronous(**reinterpret_cast<iocb**>(c))) count(kSubmit);
     if (number == SYS_io_getevents) count(kReap);
     return real(number, a, b, c, d, e, f);
 }

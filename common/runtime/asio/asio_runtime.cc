@@ -22,7 +22,6 @@
 #include "common/runtime/asio/commit_priority.h"
 #include "common/runtime/asio/kernel_disk.h"
 #include "common/runtime/asio/loop_writes.h"
-#include "common/runtime/asio/reactor.h"
 #include "common/runtime/asio/thread_pool.h"
 
 namespace millrace {
@@ -44,14 +43,14 @@ struct AsioRuntime::Parts {
     explicit Parts(const AsioRuntimeOptions& options)
         : io{std::in_place, 1},
           work{io->get_executor()},
-          clock{AsioClock::make(poll_sparingly(*io))},
-          loop_writes{*io},
+          loop_writes{options.tune_loop != nullptr ? options.tune_loop(*io) : nullptr},
+          clock{AsioClock::make(*io)},
           blocking_pool{"mr-blocking", options.blocking_threads},
           disk_pool{"mr-disk", options.disk_threads},
           remote_disk_pool{"mr-remote-disk", options.remote_disk_threads},
           resolver_pool{"mr-resolver", kResolverThreads},
-          disk{make_kernel_disk(disk_pool, loop_writes, commit_priority, DiskRank::kGoesFirst)},
-          remote_disk{make_kernel_disk(remote_disk_pool, loop_writes, commit_priority, DiskRank::kGivesWay)},
+          disk{make_kernel_disk(disk_pool, loop_writes.get(), commit_priority, DiskRank::kGoesFirst)},
+          remote_disk{make_kernel_disk(remote_disk_pool, nullptr, commit_priority, DiskRank::kGivesWay)},
           network{make_asio_network(*io, *clock, resolver_pool)},
           random{options.seed ? *options.seed : seed_from_kernel()} {}
 
@@ -59,7 +58,7 @@ struct AsioRuntime::Parts {
         io->stop();
         if (thread.joinable()) thread.join();
         // Finish blocking calls first, because they write into the frames of waiting coroutines.
-        loop_writes.close();
+        if (loop_writes) loop_writes->close();
         blocking_pool.close();
         disk_pool.close();
         remote_disk_pool.close();
@@ -81,9 +80,9 @@ struct AsioRuntime::Parts {
 
     std::optional<boost::asio::io_context> io;
     boost::asio::executor_work_guard<boost::asio::io_context::executor_type> work;
+    std::unique_ptr<LoopWrites> loop_writes;  // null in a client
     std::unique_ptr<AsioClock> clock;
     CommitPriority commit_priority;
-    LoopWrites loop_writes;
     ThreadPool blocking_pool;
     ThreadPool disk_pool;
     ThreadPool remote_disk_pool;

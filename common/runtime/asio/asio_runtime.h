@@ -14,7 +14,13 @@
 
 #include "common/runtime/runtime.h"
 
+namespace boost::asio {
+class io_context;
+}
+
 namespace millrace {
+
+class LoopWrites;
 
 struct AsioRuntimeOptions {
     // Threads start on demand. The disk has its own pool, so other blocking calls never delay the journal. With three
@@ -25,6 +31,8 @@ struct AsioRuntimeOptions {
     std::size_t remote_disk_threads = 4;
     // The seed of Runtime::random. By default the kernel supplies one.
     std::optional<std::uint64_t> seed;
+    // Servers pass tune_server_loop (server_loop.h).
+    std::unique_ptr<LoopWrites> (*tune_loop)(boost::asio::io_context&) = nullptr;
 };
 
 class AsioRuntime {

@@ -5,8 +5,10 @@
 #include "common/runtime/asio/kernel_disk.h"
 
 #include <fcntl.h>
+#include <linux/magic.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -116,8 +118,9 @@ std::uint64_t device_of(int fd) {
 }
 
 struct OpenFile {
-    OpenFile(int fd, std::string name, bool asked, bool granted)
+    OpenFile(int fd, std::string name, bool asked, bool granted, int synchronous_fd = -1)
         : descriptor{fd},
+          synchronous{synchronous_fd},
           path{std::move(name)},
           device{granted ? device_of(fd) : 0},
           direct_asked{asked},
@@ -126,6 +129,7 @@ struct OpenFile {
     int fd() const { return descriptor.fd; }
 
     const Descriptor descriptor;
+    const Descriptor synchronous;  // see open_synchronous(); negative if all commits go to threads
     const std::string path;
     const std::uint64_t device;  // 0 without direct I/O
     const bool direct_asked;
@@ -268,9 +272,9 @@ Result<void> allocate_space(OpenFile& file, std::uint64_t length) {
 
 class KernelFile final : public File {
 public:
-    KernelFile(BlockingPool& pool, LoopWrites& loop, std::shared_ptr<OpenFile> file, CommitPriority& priority,
+    KernelFile(BlockingPool& pool, LoopWrites* loop, std::shared_ptr<OpenFile> file, CommitPriority& priority,
                DiskRank rank)
-        : pool_{pool}, loop_{loop}, file_{std::move(file)} {
+        : pool_{pool}, loop_{loop}, file_{std::move(file)}, takes_async_{file_->synchronous.fd >= 0} {
         if (file_->device != 0) (rank == DiskRank::kGoesFirst ? goes_first_ : gives_way_) = &priority;
     }
 
@@ -293,7 +297,7 @@ public:
         // An asynchronous write syncs only its own bytes. If an earlier change is not durable yet, such as a journal's
         // witness, the commit needs fdatasync.
         const bool is_async = takes_async_ && direct() && bytes.size() <= kAsyncBytesMax &&
-                              file_->synced_changes == file_->changes && loop_.is_on_loop();
+                              file_->synced_changes == file_->changes && loop_->is_on_loop();
         return is_async ? commit_async(offset, bytes) : commit_on_thread(offset, bytes);
     }
     Task<Result<void>> zero_fill(std::uint64_t length) override {
@@ -332,11 +336,11 @@ private:
         const auto began = std::chrono::steady_clock::now();
         std::int64_t result = 0;
         co_await suspend([&](UniqueFunction<void()> resume) {
-            loop_.write_durably(file_->fd(), offset, bytes,
-                                [&result, file = file_, resume = std::move(resume)](std::int64_t outcome) mutable {
-                                    result = outcome;
-                                    resume();
-                                });
+            loop_->write(file_->synchronous.fd, offset, bytes,
+                         [&result, file = file_, resume = std::move(resume)](std::int64_t outcome) mutable {
+                             result = outcome;
+                             resume();
+                         });
         });
         if (std::cmp_equal(result, bytes.size())) {
             if (goes_first_ != nullptr)
@@ -353,9 +357,9 @@ private:
     }
 
     BlockingPool& pool_;
-    LoopWrites& loop_;
+    LoopWrites* const loop_;
     const std::shared_ptr<OpenFile> file_;
-    std::atomic<bool> takes_async_{true};
+    std::atomic<bool> takes_async_;
     CommitPriority* goes_first_ = nullptr;
     CommitPriority* gives_way_ = nullptr;
 };
@@ -378,12 +382,35 @@ int open_flags(OpenMode mode) {
 constexpr mode_t kFileMode = 0640;
 constexpr mode_t kDirectoryMode = 0750;
 
-Result<std::shared_ptr<OpenFile>> open_file(std::string path, OpenOptions options) {
+// Opens a direct file a second time, with O_DSYNC, so that a write completes only once it is durable. The flag of a
+// single write, RWF_DSYNC, would not do: gVisor ignores it, and reports success.
+// Returns -1 except on ext4 and XFS. Elsewhere such a write may block its caller, or leave the sync to a FUSE daemon.
+int open_synchronous(int fd, const std::string& path) {
+    struct statfs file_system{};
+    if (::fstatfs(fd, &file_system) != 0) return -1;
+    if (file_system.f_type != EXT4_SUPER_MAGIC && file_system.f_type != XFS_SUPER_MAGIC) return -1;
+    const int second = uninterrupted([&] { return ::open(path.c_str(), O_WRONLY | O_DIRECT | O_DSYNC | O_CLOEXEC); });
+    if (second < 0) return -1;
+    // A rename may have given the path to another file.
+    struct stat one{};
+    struct stat other{};
+    if (::fstat(fd, &one) == 0 && ::fstat(second, &other) == 0 && one.st_dev == other.st_dev &&
+        one.st_ino == other.st_ino)
+        return second;
+    ::close(second);
+    return -1;
+}
+
+Result<std::shared_ptr<OpenFile>> open_file(std::string path, OpenOptions options, bool has_loop_writes) {
     int flags = open_flags(options.mode);
     bool direct = options.direct;
     if (direct) {
         const int fd = uninterrupted([&] { return ::open(path.c_str(), flags | O_DIRECT, kFileMode); });
-        if (fd >= 0) return std::make_shared<OpenFile>(fd, std::move(path), true, true);
+        if (fd >= 0) {
+            const bool may_commit = has_loop_writes && options.mode != OpenMode::kReadOnly;
+            const int synchronous = may_commit ? open_synchronous(fd, path) : -1;
+            return std::make_shared<OpenFile>(fd, std::move(path), true, true, synchronous);
+        }
         if (errno != EINVAL) return disk_error(errno, "open", path);
         direct = false;
         // A refused O_DIRECT may have left the new file behind.
@@ -495,13 +522,13 @@ Result<std::unique_ptr<DirectoryLock>> take_lock(const std::string& directory) {
 
 class KernelDisk final : public Disk {
 public:
-    KernelDisk(BlockingPool& pool, LoopWrites& loop, CommitPriority& priority, DiskRank rank)
+    KernelDisk(BlockingPool& pool, LoopWrites* loop, CommitPriority& priority, DiskRank rank)
         : pool_{pool}, loop_{loop}, priority_{priority}, rank_{rank} {}
 
     Task<Result<std::unique_ptr<File>>> open(std::string path, OpenOptions options) override {
         using Opened = Result<std::unique_ptr<File>>;
         return on_disk_thread(pool_, [this, path = std::move(path), options]() mutable -> Opened {
-            MR_TRY(auto file, open_file(std::move(path), options));
+            MR_TRY(auto file, open_file(std::move(path), options, loop_ != nullptr));
             return std::unique_ptr<File>{std::make_unique<KernelFile>(pool_, loop_, std::move(file), priority_, rank_)};
         });
     }
@@ -542,14 +569,14 @@ public:
 
 private:
     BlockingPool& pool_;
-    LoopWrites& loop_;
+    LoopWrites* const loop_;
     CommitPriority& priority_;
     const DiskRank rank_;
 };
 
 }  // namespace
 
-std::unique_ptr<Disk> make_kernel_disk(BlockingPool& pool, LoopWrites& loop, CommitPriority& priority, DiskRank rank) {
+std::unique_ptr<Disk> make_kernel_disk(BlockingPool& pool, LoopWrites* loop, CommitPriority& priority, DiskRank rank) {
     return std::make_unique<KernelDisk>(pool, loop, priority, rank);
 }
 

@@ -18,6 +18,7 @@ class LoopWrites;
 enum class DiskRank : bool { kGoesFirst, kGivesWay };
 
 // The other arguments outlive the disk and its files. Use the disk from any executor.
-std::unique_ptr<Disk> make_kernel_disk(BlockingPool& pool, LoopWrites& loop, CommitPriority& priority, DiskRank rank);
+// If `loop` is null, all commits go to the pool.
+std::unique_ptr<Disk> make_kernel_disk(BlockingPool& pool, LoopWrites* loop, CommitPriority& priority, DiskRank rank);
 
 }  // namespace millrace

@@ -3,6 +3,7 @@
 // Tests real files in a temporary directory.
 #include "common/runtime/asio/kernel_disk.h"
 
+#include <fcntl.h>
 #include <linux/magic.h>
 #include <sys/stat.h>
 #include <sys/vfs.h>
@@ -16,11 +17,11 @@
 
 #include <gtest/gtest.h>
 #include <boost/asio/io_context.hpp>
-#include <boost/asio/steady_timer.hpp>
 
 #include "common/runtime/asio/asio_runtime.h"
 #include "common/runtime/asio/commit_priority.h"
 #include "common/runtime/asio/loop_writes.h"
+#include "common/runtime/asio/server_loop.h"
 #include "common/runtime/asio/testing/block_on.h"
 #include "common/runtime/blocking_pool.h"
 #include "common/runtime/gate.h"
@@ -77,11 +78,28 @@ TEST_F(KernelDiskTest, ReadsBackWhatWasWritten) {
     EXPECT_EQ(contents(path("f")), "hell");
 }
 
-// An asynchronous write would leave the earlier one in the disk's cache, and a crash would tear a journal there.
-TEST_F(KernelDiskTest, ACommitNeedsAThreadOnlyAfterAnUnsyncedWrite) {
+// Some kernels ignore the flags of a single write, so only the descriptor can make it durable.
+class SynchronousOnly final : public LoopWrites {
+public:
+    explicit SynchronousOnly(boost::asio::io_context& io) : real_{tune_server_loop(io)} {}
+
+    void close() override { real_->close(); }
+    bool is_on_loop() const override { return real_->is_on_loop(); }
+    void write(int fd, std::uint64_t offset, ByteView bytes, Done done) override {
+        EXPECT_EQ(::fcntl(fd, F_GETFL) & O_DSYNC, O_DSYNC);
+        real_->write(fd, offset, bytes, std::move(done));
+    }
+
+private:
+    const std::unique_ptr<LoopWrites> real_;
+};
+
+// An asynchronous write would leave an earlier one in the disk's cache, and a crash would tear a journal there.
+TEST_F(KernelDiskTest, ACommitUsesASynchronousDescriptorOrAfterAnUnsyncedWriteAThread) {
     struct statfs file_system{};
     ASSERT_EQ(::statfs(root_.c_str(), &file_system), 0);
-    if (file_system.f_type != EXT4_SUPER_MAGIC) GTEST_SKIP() << "other file systems decline more writes";
+    if (file_system.f_type != EXT4_SUPER_MAGIC && file_system.f_type != XFS_SUPER_MAGIC)
+        GTEST_SKIP() << "on other file systems, all commits go to threads";
     struct CountingPool final : BlockingPool {
         void submit(UniqueFunction<void()> work) override {
             ++jobs;
@@ -91,10 +109,9 @@ TEST_F(KernelDiskTest, ACommitNeedsAThreadOnlyAfterAnUnsyncedWrite) {
     } pool;
     boost::asio::io_context io{1};
     const auto busy = boost::asio::make_work_guard(io);
-    const boost::asio::steady_timer starts_reactor{io};
-    LoopWrites loop{io};
+    SynchronousOnly loop{io};
     CommitPriority priority;
-    const auto disk = make_kernel_disk(pool, loop, priority, DiskRank::kGoesFirst);
+    const auto disk = make_kernel_disk(pool, &loop, priority, DiskRank::kGoesFirst);
     constexpr std::size_t kFileBytes = 30 * kDirectAlignment;
     std::string expected(kFileBytes, 0);
     int without_thread = 0;

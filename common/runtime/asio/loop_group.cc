@@ -16,6 +16,7 @@
 
 #include "common/base/mutex.h"
 #include "common/runtime/asio/asio_runtime.h"
+#include "common/runtime/asio/server_loop.h"
 #include "common/runtime/post_to.h"
 
 namespace millrace {
@@ -222,7 +223,8 @@ void LoopGroup::while_paused(const Executor& loop, const std::function<void()>& 
 }
 
 Runtime LoopGroup::add(std::string thread_name) {
-    AsioRuntime& runtime = *runtimes_.emplace_back(std::make_unique<AsioRuntime>());
+    const AsioRuntimeOptions options{.seed = std::nullopt, .tune_loop = tune_server_loop};
+    AsioRuntime& runtime = *runtimes_.emplace_back(std::make_unique<AsioRuntime>(options));
     runtime.start_thread(thread_name.empty() ? "mr-loop-" + std::to_string(runtimes_.size()) : std::move(thread_name));
     Runtime bundle = runtime.bundle();
     bundle.executor = QueueExecutor{*queues_.emplace_back(std::make_shared<Queue>(main_, runtime.executor(), load_))};

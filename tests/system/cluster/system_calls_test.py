@@ -43,9 +43,8 @@ class LoneEventTest(ClusterCase):
         return calls
 
     def test_a_lone_event_needs_no_disk_thread_and_few_polls(self):
-        # XFS declines an asynchronous write whenever it has to update the file's modification time.
-        if subprocess.check_output(["stat", "-f", "-c", "%T", self.directory]) != b"ext2/ext3\n":
-            self.skipTest("the counts are those of ext4")
+        if subprocess.check_output(["stat", "-f", "-c", "%T", self.directory]) not in (b"ext2/ext3\n", b"xfs\n"):
+            self.skipTest("on other file systems, all commits go to threads")
         self.start()
 
         # A node that other programs displace polls more often, and rests from asynchronous writes.

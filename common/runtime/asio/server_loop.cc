@@ -1,20 +1,31 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "common/runtime/asio/loop_writes.h"
+//
+// Implements LoopWrites with Linux's native asynchronous I/O, because Docker's default seccomp profile forbids
+// io_uring. io_submit waits for a frozen file system, and for the file system's journal when it updates a file's
+// modification time. So a Standby covers each call.
+#include "common/runtime/asio/server_loop.h"
 
+#include <linux/aio_abi.h>
 #include <sys/eventfd.h>
 #include <sys/syscall.h>
-#include <sys/uio.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
 #include <utility>
 
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/post.hpp>
 
+#include "common/runtime/asio/loop_writes.h"
 #include "common/runtime/asio/reactor.h"
+#include "common/runtime/asio/standby.h"
 
 namespace millrace {
 
@@ -28,9 +39,30 @@ constexpr std::chrono::milliseconds kSlowSubmit{1};
 constexpr int kRestPerSlowSubmit = 10;
 constexpr std::chrono::nanoseconds kRestMax = std::chrono::seconds{1};
 
-}  // namespace
+class NativeWrites final : public LoopWrites {
+public:
+    explicit NativeWrites(boost::asio::io_context& io) : io_{io}, standby_{std::in_place, io} {}
+    ~NativeWrites() override { NativeWrites::close(); }
 
-void LoopWrites::close() {
+    void close() override;
+    bool is_on_loop() const override { return io_.get_executor().running_in_this_thread(); }
+    void write(int fd, std::uint64_t offset, ByteView bytes, Done done) override;
+
+private:
+    bool is_set_up();
+    void submit(iocb request);
+    void reap();
+
+    boost::asio::io_context& io_;
+    std::optional<Standby> standby_;
+    std::optional<aio_context_t> context_;  // 0 if the system has refused one
+    int completions_ = -1;                  // an eventfd
+    std::uint64_t last_write_ = 0;
+    std::map<std::uint64_t, Done> running_;
+    std::chrono::steady_clock::time_point rests_until_;
+};
+
+void NativeWrites::close() {
     standby_.reset();
     if (context_.value_or(0) != 0) ::syscall(SYS_io_destroy, *context_);
     context_ = 0;
@@ -38,9 +70,7 @@ void LoopWrites::close() {
     running_.clear();
 }
 
-bool LoopWrites::is_on_loop() const { return io_.get_executor().running_in_this_thread(); }
-
-bool LoopWrites::is_set_up() {
+bool NativeWrites::is_set_up() {
     if (!context_) {
         context_ = 0;
         completions_ = ::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
@@ -50,12 +80,11 @@ bool LoopWrites::is_set_up() {
     return *context_ != 0;
 }
 
-void LoopWrites::write_durably(int fd, std::uint64_t offset, ByteView bytes, Done done) {
+void NativeWrites::write(int fd, std::uint64_t offset, ByteView bytes, Done done) {
     if (!is_set_up() || std::chrono::steady_clock::now() < rests_until_) return done(-EAGAIN);
     iocb request{};
     request.aio_data = ++last_write_;
     request.aio_lio_opcode = IOCB_CMD_PWRITE;
-    request.aio_rw_flags = RWF_DSYNC | RWF_NOWAIT;
     request.aio_fildes = static_cast<std::uint32_t>(fd);
     request.aio_buf = reinterpret_cast<std::uintptr_t>(bytes.data());
     request.aio_nbytes = bytes.size();
@@ -67,7 +96,7 @@ void LoopWrites::write_durably(int fd, std::uint64_t offset, ByteView bytes, Don
     boost::asio::post(io_, [this, request] { submit(request); });
 }
 
-void LoopWrites::submit(iocb request) {
+void NativeWrites::submit(iocb request) {
     const auto began = std::chrono::steady_clock::now();
     int error = EAGAIN;
     const auto call = [&, context = *context_] {
@@ -81,7 +110,7 @@ void LoopWrites::submit(iocb request) {
     if (error != 0) running_.extract(request.aio_data).mapped()(error == EOPNOTSUPP ? -error : -EAGAIN);
 }
 
-void LoopWrites::reap() {
+void NativeWrites::reap() {
     std::array<io_event, kWritesMax> events;
     for (long count = -1; count < 0 || count == std::ssize(events);) {
         timespec no_wait{};
@@ -89,6 +118,12 @@ void LoopWrites::reap() {
         MR_CHECK(count >= 0 || errno == EINTR);
         for (std::size_t i = 0; std::cmp_less(i, count); ++i) running_.extract(events[i].data).mapped()(events[i].res);
     }
+}
+
+}  // namespace
+
+std::unique_ptr<LoopWrites> tune_server_loop(boost::asio::io_context& io) {
+    return std::make_unique<NativeWrites>(poll_sparingly(io));
 }
 
 }  // namespace millrace
