@@ -227,6 +227,8 @@ public:
     // Describes why the journal cannot add a file, or why the logs are blocked; empty if healthy. With the store's own
     // journal, appends continue while the existing files have space.
     virtual std::string journal_trouble() const = 0;
+    // See Journal::stall(). Empty if the store has no journal of its own.
+    virtual std::string journal_stall() const = 0;
     // Describes the containers that are down because of damage or a failure to open, naming the file and offset, the
     // object or the ledger. Empty if there are none. The store answers requests for their segments with WrongHost, so
     // clients wait and retry. It leaves the damaged files unchanged. Also names the objects that a serving container

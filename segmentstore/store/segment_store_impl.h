@@ -66,6 +66,7 @@ public:
     std::string scrub_stall() const override;
     std::string unknown_objects() const override;
     std::string journal_trouble() const override;
+    std::string journal_stall() const override;
     std::string halted() const override;
     Task<Error> failed() override;
 

@@ -153,6 +153,8 @@ std::string SegmentStoreImpl::unknown_objects() const {
 
 std::string SegmentStoreImpl::journal_trouble() const { return logs_->trouble(); }
 
+std::string SegmentStoreImpl::journal_stall() const { return journal_ != nullptr ? journal_->stall() : ""; }
+
 std::string SegmentStoreImpl::halted() const {
     std::vector<std::string> all;
     for (const Shard::Report& report : reports()) {

@@ -330,7 +330,9 @@ std::vector<cluster::Trouble> DiskGuard::troubles() const {
     }
     const std::string speed = "the disk is slow: syncs take more than " + std::to_string(kSlowSync.count()) +
                               " ms. Appends do not wait for it while enough other bookies answer";
-    return {{"disk", disk}, {"disk space", space}, {"disk speed", slow_ ? speed : ""}};
+    // slow_ cannot show a stall, because watch_disk() may itself wait for the disk.
+    return {
+        {"disk", disk}, {"disk space", space}, {"disk speed", slow_ && status.stall.empty() ? speed : status.stall}};
 }
 
 Task<void> DiskGuard::record_stop() {

@@ -416,6 +416,19 @@ TEST_F(DiskGuardTest, ReportsASlowDiskForAsLongAsItIsSlow) {
     EXPECT_EQ(process.trouble("disk speed"), "");
 }
 
+TEST_F(DiskGuardTest, ReportsAStalledDiskUntilItAnswers) {
+    GuardedProcess& process = start(a_);
+    add(process);
+    // The journal's next write is the witness of that entry.
+    a_.disk().stall(20s);
+    world_.run_for(4s);
+    EXPECT_FALSE(has(process.trouble("disk speed"), "the disk has stalled"));
+    world_.run_for(2s);
+    EXPECT_TRUE(has(process.trouble("disk speed"), "the disk has stalled"));
+    world_.run_for(20s);
+    EXPECT_EQ(process.trouble("disk speed"), "");
+}
+
 TEST(DiskStateTest, IsReadAsItWasWrittenAndNotWhenDamaged) {
     const DiskState state{.saves = 2, .incarnation = 7, .proposed = 0, .sequence = 3};
     const ByteBuffer bytes = encode_disk_state(state);

@@ -264,6 +264,7 @@ void StandaloneServer::update_health() {
                          ? "the journal has no room; appends wait until the disk or long-term storage has space: " +
                                store_->journal_trouble()
                          : "");
+    health_.degraded("disk speed", store_->journal_stall());
     if (copy_keeper_) health_.degraded("metadata copy", copy_keeper_->trouble());
     if (controller_) health_.degraded("retention", controller_->retention_trouble());
     if (metadata_) health_.degraded("metadata store", metadata_->lack_of_space());

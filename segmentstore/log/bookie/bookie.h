@@ -103,6 +103,7 @@ struct BookieStatus {
     std::string lack_of_space;     // why it is full, as a sentence
     // Most syncs of the last 10 s took more than 250 ms, or the present one has taken more than a second.
     bool slow = false;
+    std::string stall;             // see Journal::stall()
     std::uint64_t slow_syncs = 0;  // syncs of more than 250 ms since the start
     std::uint64_t ledgers = 0;
     std::uint64_t changes = 0;          // rises when a ledger appears, gets its owner, or goes

@@ -95,6 +95,7 @@ BookieStatus LedgerStore::status() const {
     }
     status.nearly_full = status.free_bytes < (status.used_bytes + status.free_bytes) / 5;
     status.slow = is_slow();
+    status.stall = journal_->stall();
     status.slow_syncs = slow_syncs_;
     status.ledgers = ledgers_.size();
     status.changes = changes_;
@@ -121,7 +122,7 @@ void LedgerStore::note_commit(std::chrono::nanoseconds took) {
 
 bool LedgerStore::is_slow() const {
     const MonotonicTime now = runtime_.clock.now();
-    if (const auto since = journal_->committing_since(); since && now - *since > kStuckSync) return true;
+    if (journal_->waits_for() > kStuckSync) return true;
     const std::int64_t period = now.time_since_epoch() / kSyncPeriod;
     Syncs sum;
     for (const Syncs& syncs : recent_syncs_) {

@@ -159,6 +159,16 @@ Journal::Stats JournalImpl::stats() const {
     return stats;
 }
 
+std::chrono::nanoseconds JournalImpl::waits_for() const {
+    return writing_since_ ? runtime_.clock.now() - *writing_since_ : std::chrono::nanoseconds{0};
+}
+
+std::string JournalImpl::stall() const {
+    if (waits_for() <= kStallAfter) return {};
+    return "the disk has stalled: a write to '" + options_.directory + "' has taken more than " +
+           std::to_string(kStallAfter.count()) + " seconds. Check the disk with dmesg, and thaw a frozen file system";
+}
+
 Result<PendingPtr> JournalImpl::append(LogSlot& slot, std::vector<Bytes> pieces, bool may_use_reserve,
                                        std::optional<std::uint32_t> crc) {
     if (closing_) return Error{ErrorCode::kClosed, "the journal is closed"};
@@ -232,6 +242,7 @@ Task<void> JournalImpl::commit_loop() {
     MonotonicTime next_turn = MonotonicTime::min();
     while (!failure_) {
         if (must_leave_active_file()) {
+            writing_since_ = runtime_.clock.now();
             co_await leave_active_file();
         } else if (!queue_.empty()) {
             if (options_.sync_interval.count() > 0) {
@@ -250,10 +261,9 @@ Task<void> JournalImpl::commit_loop() {
                 const std::chrono::nanoseconds took = runtime_.clock.now() - began;
                 if (took > kLongTurn) next_turn = began + std::min(kRestPerLongTurn * took, kTurnRestMax);
             }
-            if (variant_.on_commit) committing_since_ = runtime_.clock.now();
+            writing_since_ = runtime_.clock.now();
             co_await commit_some();
             if (options_.on_written) options_.on_written();
-            committing_since_.reset();
             was_idle = queue_.empty();
         } else if (closing_) {
             // Sync the witness, so that a clean shutdown leaves no unproven batch for the next start.
@@ -266,10 +276,14 @@ Task<void> JournalImpl::commit_loop() {
             break;
         } else if (witness_due_) {
             const bool woken = co_await wake_.wait_until(runtime_.clock, runtime_.clock.now() + kWitnessDelay);
-            if (!woken && queue_.empty() && !closing_) co_await write_witness(false);
+            if (!woken && queue_.empty() && !closing_) {
+                writing_since_ = runtime_.clock.now();
+                co_await write_witness(false);
+            }
         } else {
             co_await wake_.wait();
         }
+        writing_since_.reset();
     }
 }
 

@@ -105,6 +105,10 @@ public:
     // Why the last attempt to make a file failed; empty when it succeeded.
     virtual std::string lack_of_space() const = 0;
     std::string trouble() const final { return lack_of_space(); }
+    // Says so if the journal has waited for one write or sync for longer than kStallAfter; otherwise empty. A disk that
+    // is only overloaded completes its batches, however long the queue is.
+    static constexpr std::chrono::seconds kStallAfter{5};
+    virtual std::string stall() const = 0;
 
     // Calls JournalOptions::on_over_limit for the logs that are due. The journal does so whenever a file becomes full;
     // a store calls this once its containers are open, because files of an earlier process may be due as well.

@@ -68,6 +68,7 @@ public:
     std::uint64_t waste_in_hand() const override;
     std::uint64_t reserve_in_hand() const override;
     std::string lack_of_space() const override { return files_.lack_of_space(); }
+    std::string stall() const override;
     void ask_for_truncation() override;
     Stats stats() const override;
     void erase() override;
@@ -100,8 +101,8 @@ public:
     std::uint64_t batches_before_open() const { return batches_before_open_; }
     // The last damage that salvage skipped; empty if there was none.
     const std::string& salvaged() const { return salvaged_; }
-    // The start time of the group commit in progress, if any.
-    std::optional<MonotonicTime> committing_since() const { return committing_since_; }
+    // How long the journal has waited for the disk in its present step, such as a commit; 0 between two steps.
+    std::chrono::nanoseconds waits_for() const;
 
 private:
     struct OpenFile {
@@ -183,7 +184,7 @@ private:
     std::uint64_t next_batch_ = 1;
     std::uint64_t synced_through_ = 0;
     bool witness_due_ = false;
-    std::optional<MonotonicTime> committing_since_;
+    std::optional<MonotonicTime> writing_since_;
     Gathering gathering_{runtime_.clock, runtime_.random, variant_.gather_max};
     Signal gathered_;  // ends the wait for more entries
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Tests JournalOptions::sync_interval.
+// Tests how a journal's commits lie in time: JournalOptions::sync_interval, and Journal::stall().
 #include <gtest/gtest.h>
 
 #include "segmentstore/log/journal/journal.h"
@@ -58,6 +58,33 @@ TEST_F(SyncIntervalTest, GathersTheEntriesOfOneInterval) {
     world_.run_for(2 * kInterval);
     EXPECT_EQ(log_->next(), Index{101});
     EXPECT_LE(journal_->stats().batches - before, 8u);
+}
+
+using StallTest = SyncIntervalTest;
+
+TEST_F(StallTest, IsReportedUntilTheDiskAnswers) {
+    node_.disk().stall(3 * Journal::kStallAfter);
+    world_.spawn([this] { return append(100); });
+    world_.run_for(Journal::kStallAfter - kInterval);
+    EXPECT_EQ(journal_->stall(), "");
+    world_.run_for(Journal::kStallAfter);
+    EXPECT_TRUE(journal_->stall().starts_with("the disk has stalled: a write to '/journal'"));
+    world_.run_for(2 * Journal::kStallAfter);
+    EXPECT_EQ(journal_->stall(), "");
+    EXPECT_EQ(log_->next(), Index{2});
+}
+
+TEST_F(StallTest, IsNotReportedForASlowDiskThatIsNeverIdle) {
+    sim::DiskOptions& disk = node_.disk().options();
+    disk.latency_min = disk.latency_max = std::chrono::seconds{1};
+    disk.slow_one_in = 0;
+    for (int entry = 0; entry < 200; ++entry) {
+        world_.spawn([this] { return append(100); });
+        world_.run_for(kInterval);
+        EXPECT_EQ(journal_->stall(), "");
+    }
+    world_.run_for(2 * Journal::kStallAfter);
+    EXPECT_EQ(log_->next(), Index{201});
 }
 
 }  // namespace
