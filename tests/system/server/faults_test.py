@@ -551,7 +551,7 @@ class FailingDiskTest(FaultTest):
         writer.start()
         self.addCleanup(writer.join)
         self.addCleanup(is_over.set)
-        for _ in range(3):
+        for is_long in (False, False, True):
             wanted = len(acknowledged) + 100
             wait_for(lambda wanted=wanted: len(acknowledged) >= wanted, "acknowledgements")
             subprocess.run(["fsfreeze", "--freeze", path], check=True)
@@ -559,9 +559,13 @@ class FailingDiskTest(FaultTest):
                 frozen_at = len(acknowledged)
                 for _ in range(20):
                     self.assertEqual(others.read_all(SEGMENTS[0], len(event(b"x"))), event(b"x"))
+                if is_long:
+                    wait_for(lambda: "the disk has stalled" in str(self.health(store)), "health reports the stall")
+                    self.assertEqual(self.health(store)["status"], "degraded")
                 self.assertLessEqual(len(acknowledged), frozen_at + 1)
             finally:
                 subprocess.run(["fsfreeze", "--unfreeze", path], check=True)
+        wait_for(lambda: self.health(store)["status"] == "serving", "health says that all is well")
 
     def test_under_the_journal(self):
         image, path = self.disk("disk")
