@@ -64,7 +64,7 @@ TEST(StoreFormat, RefusesAnotherCountANewerVersionAndDamage) {
     EXPECT_EQ(other.error().detail(),
               "'/data' was formatted with 8 containers, which cannot change; it was opened with 16");
     ByteBuffer newer = good;
-    newer[8] = std::byte{9};
+    newer[8] = std::byte{kStoreFormat + 1};
     node.disk().overwrite("/data/segmentstore.format", 0, newer.view());
     const auto refused = open(16);
     ASSERT_FALSE(refused.ok());
