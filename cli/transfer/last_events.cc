@@ -47,7 +47,7 @@ Result<Position> shortly_before(client::ClientCore& core, Position from, const P
         std::int64_t& offset = from.offsets.at(ids[i]);
         const RecordLookup lookup{RecordLookup::kBorder, until.offsets.at(ids[i]) - bytes};
         if (lookup.number <= offset) co_return ok();
-        // An older server has no answer, and the reader reports any error that lasts.
+        // Pravega's stores have no answer, and the reader reports any error that lasts.
         const Result<std::int64_t> border = co_await questions.attribute(from.stream, ids[i], lookup.attribute());
         if (border) offset = std::max(offset, *border);
         co_return ok();

@@ -121,7 +121,7 @@ Task<Result<QueueReply>> lock_records(ClientCore& client, const GroupName& group
         co_await return_to_group(client, group, *taken);
         co_return whole ? malformed_queue_reply() : whole.error();
     }
-    // An older node only takes, or passes the verdicts on to any owner. The new locks run while they are sent again.
+    // The reply lacks outcomes if the owner did not answer. The new locks run while those verdicts are sent again.
     (void)verdicts.note(*taken);
     if (verdicts.has_unknown()) {
         const std::chrono::milliseconds time{taken->lock_ms() / 4};

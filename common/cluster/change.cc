@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/base/error_reasons.h"
+#include "common/cluster/levels.h"
 #include "common/cluster/records.h"
 
 namespace millrace::cluster {

@@ -4,6 +4,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "common/cluster/levels.h"
 #include "common/cluster/waits.h"
 
 namespace millrace::cluster {

@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <string>
 
+#include "common/cluster/levels.h"
 #include "common/runtime/mutant.h"
 
 namespace millrace::cluster {

@@ -9,7 +9,7 @@
 #include <cstdint>
 #include <string_view>
 
-#include "common/base/feature_level.h"
+#include "common/cluster/levels.h"
 
 namespace millrace::cluster {
 
@@ -27,6 +27,8 @@ inline constexpr std::array kMigrations{
     Migration{"0.5", 4, "old sealed segments leave memory, and snapshots begin to summarise old time marks"},
     // See FrontPositions::make_up_positions().
     Migration{"0.6", 5, "the cleaned records of compacted topics get new positions"},
+    // See Compactor::compress(), controller::store::convert_limits() and LiveQueue::open_window().
+    Migration{"0.7", 6, "compaction compresses old objects, and topics and queues change to a new form"},
 };
 static_assert(kMigrations.back().level == kOldestLevel, "each retired level needs a migration");
 

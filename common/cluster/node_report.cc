@@ -4,9 +4,12 @@
 #include <algorithm>
 
 #include "common/base/utf8.h"
+#include "common/cluster/levels.h"
 #include "common/cluster/records.h"
 
 namespace millrace::cluster {
+
+std::uint32_t newest_level() { return kNewestLevel; }
 
 std::string_view to_string(BookieState state) {
     switch (state) {

@@ -38,13 +38,15 @@ struct Trouble {
     bool operator==(const Trouble&) const = default;
 };
 
+std::uint32_t newest_level();
+
 struct NodeReport {
     static constexpr std::size_t kPinningMax = 256;
     static constexpr std::size_t kTroublesMax = 8;
     static constexpr std::size_t kTroubleBytesMax = 400;
 
-    std::string software{};              // the version of Millrace
-    std::uint32_t level = kNewestLevel;  // the highest feature level that the node knows
+    std::string software{};                // the version of Millrace
+    std::uint32_t level = newest_level();  // the highest feature level that the node knows
     // The node's troubles, most important first. The cluster does not count as healthy while a node has one.
     std::vector<Trouble> troubles{};
     std::optional<BookieReport> bookie{};

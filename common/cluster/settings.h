@@ -8,7 +8,6 @@
 #include <string>
 #include <string_view>
 
-#include "common/base/feature_level.h"
 #include "common/base/result.h"
 #include "common/cluster/chore.h"
 

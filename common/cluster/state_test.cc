@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "common/cluster/change.h"
+#include "common/cluster/levels.h"
 #include "common/cluster/status.h"
 #include "common/cluster/zones.h"
 #include "common/runtime/random.h"

@@ -37,7 +37,7 @@ struct Status {
     std::uint32_t containers = 0;
     std::uint32_t under_replicated = 0;
     NodeId leader = kNoNode;
-    std::uint32_t level = kOldestLevel;
+    std::uint32_t level = 0;
     LogKind log = LogKind::kBookKeeper;
     std::vector<Place> places{};  // by container; empty for a standalone server
     std::uint64_t roll_call = 0;

@@ -34,9 +34,7 @@ void set_groups(records::LoadReport& record, const NameGroups& groups) {
 
 Result<NameGroups> groups_of(const records::LoadReport& record) {
     GroupWords words{};
-    // A store of 0.6 sends only one word if all are equal.
-    words.fill(record.groups());
-    if (!record.fine_groups().empty() && record.fine_groups_size() != std::ssize(words))
+    if (record.fine_groups_size() != std::ssize(words))
         return Error{ErrorCode::kCorrupt, "the load report has a wrong number of groups"};
     std::ranges::copy(record.fine_groups(), words.begin());
     NameGroups groups;

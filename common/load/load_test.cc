@@ -64,13 +64,6 @@ TEST(LoadReportTest, AHundredControllersAllGetStreams) {
     EXPECT_EQ(state.pace(), 4u);
 }
 
-TEST(LoadReportTest, OneWordMayStandForAllGroups) {
-    records::LoadReport record;
-    record.set_version(1);
-    record.set_groups(~std::uint64_t{0});
-    EXPECT_TRUE(decode_load_report(record.SerializeAsString()).value().groups.all());
-}
-
 TEST(LoadReportTest, AnIdleControllerGetsEachFifthEmptyReportAndAllOthers) {
     ReportThinner thinner;
     std::string sent;

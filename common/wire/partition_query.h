@@ -26,9 +26,8 @@ struct PartitionQuery {
         // The partition's size, as kLeavingBytes counts it.
         kBytes = 8,
         // These concern the segment.
-        kPositionOf = 9,   // its first event position after kCut at `number`, or kAll
-        kFirstKept = 10,   // the lowest offset of its events from the position `number` on, or kAll, or kCleaned
-        kStartAfter = 11,  // the start that a truncation at the position `number` forces on the partition
+        kPositionOf = 9,  // its first event position after kCut at `number`, or kAll
+        kFirstKept = 10,  // the lowest offset of its events from the position `number` on, or kAll, or kCleaned
         // Like kCut, for a user: even the readers that cannot skip a record no longer get the deleted ones.
         kDelete = 12,
         // Holds the partition's new transactions back, except the one with the ticket `number`. Returns the ticket of

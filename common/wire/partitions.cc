@@ -172,7 +172,9 @@ Result<QueryPartition> decode_query_partition(ByteView payload) {
     MR_TRY_VOID(take_partition_layout(in));
     QueryPartition message{in.i64(), take_text(in), take_text(in), {Kind{in.u8()}, in.i64(), in.i64()}};
     const PartitionQuery& query = message.query;
-    if (in.failed() || query.kind < Kind::kStart || query.kind > Kind::kDivert || query.number < 0 || query.horizon < 0)
+    const bool is_known = (query.kind >= Kind::kStart && query.kind <= Kind::kFirstKept) ||
+                          (query.kind >= Kind::kDelete && query.kind <= Kind::kDivert);
+    if (in.failed() || !is_known || query.number < 0 || query.horizon < 0)
         return malformed_partition_request("QueryPartition");
     return message;
 }

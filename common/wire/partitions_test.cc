@@ -58,7 +58,8 @@ TEST(PartitionRequests, AQueryHasItsDocumentedBytesAndNoOthers) {
     EXPECT_EQ(decode_query_partition(frame.slice(8)).value(), message);
     for (std::size_t size = 0; size < frame.size() - 8; ++size)
         EXPECT_FALSE(decode_query_partition(frame.slice(8, size)).ok()) << size;
-    for (const PartitionQuery bad : {PartitionQuery{Kind{0}}, {Kind{17}}, {Kind::kCut, -1}, {Kind::kCut, 0, -1}})
+    for (const PartitionQuery bad :
+         {PartitionQuery{Kind{0}}, {Kind{11}}, {Kind{17}}, {Kind::kCut, -1}, {Kind::kCut, 0, -1}})
         EXPECT_FALSE(decode_query_partition(partition_frame(QueryPartition{7, "s", "t", bad}).slice(8)).ok());
     EXPECT_TRUE(decode_query_partition(from_hex("02")).error().is(ErrorCode::kUnsupported));
 }

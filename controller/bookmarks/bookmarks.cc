@@ -27,7 +27,7 @@ bool same_entries(const List& a, const List& b) {
 
 using BookmarkPositions = google::protobuf::RepeatedPtrField<records::BookmarkPosition>;
 
-// A controller below level 6 stores no histories, and the level may rise between two attempts of a commit.
+// A commit that was stored below feature level 6 has no histories, and its program may still repeat it.
 BookmarkPositions without_histories(BookmarkPositions positions) {
     for (records::BookmarkPosition& position : positions) {
         position.clear_history();
@@ -60,11 +60,9 @@ records::Bookmark description_of(const StoredBookmark& bookmark) {
     return description;
 }
 
-void claim(records::BookmarkRecord& record, const records::BookmarkRequest& request,
-           const store::StreamStore& streams) {
-    if (record.owner().empty() && !request.for_others() && !request.has_reader() && streams.allows(feature::kOwners))
-        record.set_owner(request.user());
-    if (streams.allows(feature::kJobMarks)) record.set_mark(request.mark());
+void claim(records::BookmarkRecord& record, const records::BookmarkRequest& request) {
+    if (record.owner().empty() && !request.for_others() && !request.has_reader()) record.set_owner(request.user());
+    record.set_mark(request.mark());
 }
 
 Result<void> check_mark(const StoredBookmark& bookmark, const records::BookmarkRequest& request) {
@@ -114,7 +112,7 @@ Task<Result<records::BookmarkReply>> Bookmarks::open(Request request) {
             co_return proto::outdated_ticket(Fate::kUnknown);
     }
     proto::note_ticket(*(bookmark ? bookmark->record : record).mutable_tickets(), ticket);
-    claim(bookmark ? bookmark->record : record, request, streams_);
+    claim(bookmark ? bookmark->record : record, request);
     if (bookmark) {
         MR_CO_TRY(bookmark, co_await fence(std::move(*bookmark), request.request()));
         record = std::move(bookmark->record);
@@ -143,7 +141,6 @@ Task<Result<StoredBookmark>> Bookmarks::fence(StoredBookmark bookmark, std::uint
 }
 
 Task<Result<records::BookmarkReply>> Bookmarks::commit(Request request) {
-    if (!streams_.allows(feature::kHistories)) *request.mutable_positions() = without_histories(request.positions());
     MR_CO_TRY(const BookmarkKey key, check_request(request));
     MR_CO_TRY(std::optional<StoredBookmark> bookmark, co_await store_.load(key));
     const records::BookmarkVersion version = request.version();
@@ -170,7 +167,7 @@ Task<Result<records::BookmarkReply>> Bookmarks::commit(Request request) {
                                       false);
         }
         records::BookmarkRecord& record = bookmark->record;
-        claim(record, request, streams_);
+        claim(record, request);
         record.set_decided(version.number());
         record.set_committed_ms(runtime_.clock.wall_now().time_since_epoch().count());
         *record.mutable_positions() = request.positions();
@@ -201,7 +198,7 @@ Task<Result<records::Bookmark>> Bookmarks::describe(Request request) {
     MR_CO_TRY(const std::optional<StoredBookmark> bookmark, co_await store_.load(key));
     if (!bookmark) co_return no_bookmark(key);
     records::Bookmark description = description_of(*bookmark);
-    if (streams_.allows(feature::kOwners)) description.set_owner(bookmark->record.owner());
+    description.set_owner(bookmark->record.owner());
     co_return description;
 }
 

@@ -6,6 +6,7 @@
 
 #include <algorithm>
 
+#include "common/cluster/levels.h"
 #include "common/runtime/random.h"
 #include "controller/cluster/node_timers.h"
 #include "tests/sim/scoped_mutant.h"

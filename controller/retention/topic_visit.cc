@@ -233,7 +233,6 @@ Task<Result<void>> TopicVisit::find_readers(std::vector<Choice::Release> readers
 }
 
 Task<void> TopicVisit::find_queues() {
-    if (!store_.allows(feature::kTopicLimits)) co_return;
     const std::vector<std::int64_t> none(cuts_.count(), kKeepAll);
     const Result<records::KafkaGroups> found = co_await source_.find_queues(name_.scope, record_.topic().id());
     if (!found) {

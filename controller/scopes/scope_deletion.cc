@@ -105,7 +105,7 @@ Task<Result<void>> ScopeDeletion::empty_and_remove(std::string scope) {
     MR_CO_TRY_VOID(co_await remove_each(scope, store::kTableBuckets, &ScopeDeletion::remove_table));
     if (remove_bookmarks_) MR_CO_TRY_VOID(co_await remove_bookmarks_(scope, [&] { return confirm_mark(scope); }));
     MR_CO_TRY_VOID(co_await schemas::remove_texts(nodes_, scope));
-    if (drop_groups_ && streams_.allows(feature::kTickets)) MR_CO_TRY_VOID(co_await drop_groups_(scope));
+    if (drop_groups_) MR_CO_TRY_VOID(co_await drop_groups_(scope));
 
     const std::string path = store::scope_path(scope).node;
     MR_CO_TRY(const auto buckets, co_await nodes_.children(path, metadata::Freshness::kLatest));

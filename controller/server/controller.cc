@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "controller/server/controller.h"
 
+#include "common/cluster/levels.h"
 #include "common/runtime/gate.h"
 #include "common/runtime/signal.h"
 #include "common/schema/registry_terms.h"

@@ -62,9 +62,7 @@ Task<Result<records::PartitionsReply>> NodeFacts::describe(records::PartitionsRe
 Task<Result<records::PartitionsReply>> NodeFacts::ask_node(cluster::NodeId node, records::PartitionsRequest request) {
     const auto& state = options_.cluster->view->state();
     const cluster::Member* const member = state.member(node);
-    // A node of version 0.6 does not know the call.
-    if (member != nullptr && member->controller && node != options_.cluster->node &&
-        allows(state.settings.level, feature::kTopicLimits)) {
+    if (member != nullptr && member->controller && node != options_.cluster->node) {
         const Result<std::string> bytes =
             co_await call(cluster::controller_inside(*member), std::string{kDescribePartitionsMethod},
                           request.SerializeAsString(), kNodeFactsLimit);

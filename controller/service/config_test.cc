@@ -94,7 +94,7 @@ TEST(UpdateStream, KeepsAManualScaleUnlessTheScalingPolicyChanges) {
             had_intent = had_intent || cluster.record(kConfigured)->has_update();
             return cluster.ended();
         }));
-        EXPECT_TRUE(is_topic || !had_intent) << "a node of version 0.6 would merge the segments";
+        EXPECT_TRUE(is_topic || !had_intent);
         EXPECT_EQ(cluster.record(kConfigured)->config().retention_param(), 1'000'000);
         EXPECT_TRUE(cluster.retention_set(kConfigured).has_value());
         EXPECT_EQ(cluster.current(kConfigured), by_hand);

@@ -250,8 +250,6 @@ Task<Result<records::Copy>> Service::describe_copy(CopyRequest request) {
 
 Task<Result<records::Copy>> Service::change_copy(CopyRequest request) {
     MR_CO_TRY(const StreamName name, copy_name(request));
-    if (request.change() == CopyRequest::INHERIT && !store_.allows(feature::kHistories))
-        co_return Error{ErrorCode::kUnavailable, "this controller has not reached feature level 6 yet"};
     const Deadline deadline = workflow_deadline();
     records::Copy reply;
     const Decide decide = [&](const Result<store::StoredStream>& stream) -> Task<Result<Decision>> {

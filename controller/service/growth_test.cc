@@ -136,27 +136,12 @@ TEST_F(Growth, NeedsRoomForItsEndsOrAGrowthThatTheHeadHasPassed) {
     const auto plan = [this] {
         store::StoredStream stream{*cluster_.record(name_), {}, {}};
         stream.record.mutable_topic()->mutable_growths(0)->mutable_ends()->Resize(32'767, 0);
-        return store::plan_more_partitions(name_, stream, 3, {}, true);
+        return store::plan_more_partitions(name_, stream, 3, {});
     };
     EXPECT_THAT(plan().error().detail(), testing::HasSubstr("too often"));
     truncate_to_tail(cluster_, name_);
     EXPECT_EQ(cluster_.segments.segments.size(), 2u) << "the barrier is deleted too";
     EXPECT_EQ(plan().value().partitioning().topic().growths_size(), 1);
-}
-
-TEST_F(Growth, StoresNothingThatAnOlderNodeWouldDrop) {
-    cluster_.level = kOldestLevel;
-    make(2);
-    grow(3);
-    EXPECT_EQ(cluster_.record(name_)->current().epoch(), 1u);
-    EXPECT_EQ(topic().growths_size(), 0);
-    EXPECT_FALSE(topic().enforces_hash());
-    cluster_.level = kNewestLevel;
-    const std::vector<stream::Segment> old = now();
-    write_to_open_segments(cluster_);
-    grow(4);
-    EXPECT_TRUE(waits_for_all(old, 4));
-    EXPECT_FALSE(stored(now()[0].id.value).options.partition->settings.enforces_hash) << "it keeps its writers";
 }
 
 TEST_F(Growth, KeepsTheHashEnforced) {

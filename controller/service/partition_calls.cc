@@ -109,7 +109,6 @@ Task<Result<StreamRecord>> Service::plan_partitions(StreamName name, store::Stor
                                                     const records::TopicRequest& request, Deadline deadline) {
     const StreamRecord& record = stream.record;
     const auto count = static_cast<std::size_t>(request.partitions());
-    const bool is_ordered = store_.allows(feature::kOrderedGrowth);
     if (record.has_topic()) {
         const int present = record.topic().partitions_size();
         if (request.partitions() < present) {
@@ -118,7 +117,7 @@ Task<Result<StreamRecord>> Service::plan_partitions(StreamName name, store::Stor
                                                              " partitions, and their number never falls"};
         }
         if (record.state() == StreamRecord::SEALED) co_return topic_is_sealed(record);
-        co_return store::plan_more_partitions(name, stream, count, topology_.owners(), is_ordered);
+        co_return store::plan_more_partitions(name, stream, count, topology_.owners());
     }
     if (record.has_copy()) co_return Error{ErrorCode::kFailedPrecondition, kIsACopy};
     // The stream's schemas are filed under its name.
@@ -130,8 +129,7 @@ Task<Result<StreamRecord>> Service::plan_partitions(StreamName name, store::Stor
     const auto shared = std::make_shared<const store::StoredStream>(stream);
     MR_CO_TRY(const stream::Cut head, co_await store::accepted_cut(store_, name, shared, record.head()));
     MR_CO_TRY(const std::vector<stream::Segment> kept, co_await store::kept_segments(store_, name, shared, head));
-    co_return store::plan_conversion(name, stream, kept, count, topology_.owners(), runtime_.random.next() | 1,
-                                     is_ordered);
+    co_return store::plan_conversion(name, stream, kept, count, topology_.owners(), runtime_.random.next() | 1);
 }
 
 Task<Result<records::Topic>> Service::partition_topic(records::TopicRequest request) {

@@ -157,7 +157,7 @@ Task<Result<pb::CreateReaderGroupResponse>> Service::create_reader_group(pb::Rea
         if (state && proto::is_after(state->created.number(), proto::ticket_of(request)))
             co_return proto::outdated_ticket(Fate::kUnknown);
         // A state stream without a group belongs to the readers of an old client, and not to whoever adopts it.
-        record.set_owner(!state && store_.allows(feature::kOwners) ? proto::group_owner(request).value_or("") : "");
+        record.set_owner(state ? "" : proto::group_owner(request).value_or(""));
         Result<void> made = ok();
         if (state)
             made = co_await store_.adopt_reader_group(name, record, std::move(*state));
@@ -188,8 +188,7 @@ Task<Result<pb::ReaderGroupConfigResponse>> Service::get_reader_group_config(pb:
     if (!group && !group.error().is(ErrorCode::kNotFound)) co_return group.error();
     if (group) {
         MR_CO_TRY(*reply.mutable_config(), from_group(name, group->record));
-        if (proto::group_owner(request) && store_.allows(feature::kOwners))
-            proto::set_group_owner(reply, group->record.owner());
+        if (proto::group_owner(request)) proto::set_group_owner(reply, group->record.owner());
     }
     reply.set_status(group ? pb::ReaderGroupConfigResponse::SUCCESS : pb::ReaderGroupConfigResponse::RG_NOT_FOUND);
     co_return reply;

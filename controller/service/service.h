@@ -128,10 +128,6 @@ private:
     Task<Result<records::Topic>> describe_tail(StreamName name, store::StoredStream stream);
     Task<Result<records::StreamRecord>> plan_truncation(StreamName name, store::StoredStream stream,
                                                         const records::TopicRequest& request, Deadline deadline);
-    // Whether a topic's limits may keep their present form. Another controller may have learnt of the level earlier.
-    bool may_convert_limits(const records::StreamRecord& stored) const {
-        return stored.topic().has_limits() || store_.allows(feature::kTopicLimits);
-    }
     records::StreamRecord new_stream(records::ConfigRecord config, proto::Ticket ticket);
     // Every call that changes an existing stream does so here. Loads the stream, and does what `decide` returns, until
     // a decision ends the call. After a lost race it decides again. Returns whether the last decision stored a record.

@@ -129,12 +129,11 @@ Task<Result<pb::UpdateStreamStatus>> Service::update_stream(pb::StreamConfig req
         if (record.has_topic()) {
             store::convert_limits(now);
             MR_CO_TRY_VOID(store::change_config(now, config, store::retention_policy(record.config())));
-            MR_CO_TRY_VOID(store::finish_limits(now, may_convert_limits(record)));
         } else {
             *now.mutable_config() = config;
         }
         const bool has_new_policy = !store::same_scaling(record.config(), config);
-        // No store must learn of this change. An intent would also let a node of version 0.6 undo a manual scale.
+        // No store must learn of this change.
         if (!has_new_policy && !record.has_topic())
             co_return Decision{.record = std::move(now), .intent = Intent::kNeedless};
         if (has_new_policy && !store::fits_config(now)) {
@@ -257,8 +256,7 @@ Task<Result<pb::StreamConfig>> Service::get_stream_configuration(pb::StreamInfo 
         reply.GetReflection()->MutableUnknownFields(&reply)->AddLengthDelimited(proto::kCopyOfField,
                                                                                 stream.record.copied_from());
     }
-    // The nodes of an older version would refuse a position with a history.
-    if (proto::find_added_text(request, proto::kHistoriesField) && store_.allows(feature::kHistories)) {
+    if (proto::find_added_text(request, proto::kHistoriesField)) {
         records::Histories histories = store::histories_of(stream.record);
         histories.set_inherits(store::follows_source(stream.record));
         reply.GetReflection()->MutableUnknownFields(&reply)->AddLengthDelimited(proto::kHistoriesField,

@@ -250,11 +250,10 @@ Task<Result<records::Topic>> Service::create_topic(TopicRequest request) {
     topic.set_name(request.topic());
     topic.set_request(request.request());
     topic.set_kafka_hash(request.kafka_hash());
-    topic.set_enforces_hash(request.kafka_hash() && store_.allows(feature::kEnforcedHash));
+    topic.set_enforces_hash(request.kafka_hash());
     if (!request.copy_of().empty()) MR_CO_TRY_VOID(store::mark_as_copy(record, request.copy_of()));
     topic.mutable_limits();
     MR_CO_TRY_VOID(configure_topic(record, request));
-    MR_CO_TRY_VOID(store::finish_limits(record, may_convert_limits({})));
     if (!request.validate_only()) topic.set_id(std::max<std::uint64_t>(record.nonce(), 1));
 
     records::Topic reply;
@@ -388,7 +387,6 @@ Task<Result<records::Topic>> Service::change_topic(TopicRequest request) {
                 "topic '" + request.topic() +
                     "' is a mirror topic, and has the limits of its source. Change them there, or finish it"};
         }
-        MR_CO_TRY_VOID(store::finish_limits(now, may_convert_limits(stream->record)));
         reply = to_topic(now);
         if (request.validate_only()) co_return Decision::done();
         if (busy(stream->record)) co_return Decision::wait();

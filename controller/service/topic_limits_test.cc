@@ -35,6 +35,23 @@ protected:
         const int segments = cluster_.record(name_)->config().min_segments();
         EXPECT_EQ(cluster_.update(config(name_, segments, type, least, most)), pb::UpdateStreamStatus::SUCCESS);
     }
+    // Makes a topic with sizes for all partitions together, as version 0.6 stored it.
+    void make_old(int partitions, std::int64_t least, std::int64_t most) {
+        make(partitions);
+        set_policy(kSize, least, most);
+        const store::StoredStream stream =
+            cluster_.world().run([this] { return cluster_.store().load(name_); }).value();
+        records::StreamRecord old = stream.record;
+        records::TopicRecord& topic = *old.mutable_topic();
+        topic.clear_limits();
+        topic.clear_settings();
+        topic.set_is_policy_new(true);
+        topic.add_settings()->set_name(kPartitionSizeSetting);
+        topic.mutable_settings(0)->set_value(std::to_string((least - 1) / partitions + 1));
+        cluster_.world()
+            .run([&] { return cluster_.store().update(name_, stream, old, store::StreamStore::Intent::kAsItIs); })
+            .value();
+    }
     TopicSettings settings() {
         return settings_in(cluster_.ask(&service::Service::describe_topic, topic_request("t")));
     }
@@ -101,26 +118,15 @@ TEST_F(Limits, ALiftedOneDoesNotReturnToItsDefault) {
     EXPECT_EQ(limits_in(settings()), TopicLimits{.topic_bytes = 4000});
 }
 
-TEST_F(Limits, HaveTheOldFormBelowLevelSix) {
-    cluster_.level = 5;
-    make(2, {{kPartitionSizeSetting, "500"}});
-    write_each({900, 100});
-    EXPECT_EQ(kept_after_rounds(), (Sizes{500, 100}));
-    EXPECT_THAT(change({{kWholeSizeSetting, "700"}}).error().detail(), testing::HasSubstr("finish-upgrade"));
-    set_policy(kSize, 801, 5000);
-    const records::StreamRecord stored = cluster_.record(name_).value();
-    EXPECT_FALSE(stored.topic().has_limits() || stored.topic().sizes_by_offset());
-    EXPECT_EQ(store::settings_of(stored.topic()), (TopicSettings{{kPartitionSizeSetting, "401"}}));
-    change({{"segment.ms", "5"}}).value();
+TEST_F(Limits, AnOldSizeKeepsItsValueWhenTheTopicGrows) {
+    make_old(2, 801, 5000);
     cluster_.ask(&service::Service::partition_topic, partition_request("t", 3));
-    EXPECT_EQ(store::settings_of(cluster_.record(name_)->topic()).at(kPartitionSizeSetting), "267");
     EXPECT_EQ(limits_in(settings()), (TopicLimits{.topic_bytes = 801, .max_bytes = 5000}));
+    EXPECT_EQ(cluster_.record(name_)->topic().limits().carried_over_size(), 2);
 }
 
 TEST_F(Limits, AnOldSizeKeepsItsValueAndDeletesOnlyWhatAStreamWould) {
-    cluster_.level = 5;
-    make(2);
-    set_policy(kSize, 1000, 5000);
+    make_old(2, 1000, 5000);
     std::map<std::string, std::map<std::int64_t, std::int64_t>> lengths;  // by segment, at the end of each second
     cluster_.segments.answer = [&](const std::string& segment, const wire::Message& request) -> wire::Message {
         const std::int64_t time_ms =
@@ -137,23 +143,21 @@ TEST_F(Limits, AnOldSizeKeepsItsValueAndDeletesOnlyWhatAStreamWould) {
     write_later({0, 2000});
     write_later({0, 1000});
     EXPECT_EQ(kept_after_rounds(), (Sizes{0, 1000}));
-    for (const int level : {5, 6}) {
-        cluster_.level = level;
+    for (const bool is_converted : {false, true}) {
+        if (is_converted) change({{"segment.ms", "5"}}).value();
+        EXPECT_EQ(cluster_.record(name_)->topic().has_limits(), is_converted);
         // The new rule alone would leave 500 in each.
         write_later({900});
-        EXPECT_EQ(kept_after_rounds(), (Sizes{900, 1000})) << level;
+        EXPECT_EQ(kept_after_rounds(), (Sizes{900, 1000})) << is_converted;
         write_later({0, 1000});
-        EXPECT_EQ(kept_after_rounds(), (Sizes{500, 1000})) << level;
+        EXPECT_EQ(kept_after_rounds(), (Sizes{500, 1000})) << is_converted;
         EXPECT_EQ(limits_in(settings()), (TopicLimits{.topic_bytes = 1000, .max_bytes = 5000}));
     }
 }
 
 TEST_F(Limits, AnOldSizeAppliesAtOnceOnlyIfItIsLowered) {
-    cluster_.level = 5;
-    make(1);
-    set_policy(kSize, 1000, 2500);
+    make_old(1, 1000, 2500);
     write_each({3000});
-    cluster_.level = 6;
     const auto carried_over = [this] { return cluster_.record(name_)->topic().limits().carried_over(); };
     change({{kWholeSizeSetting, "2000"}}).value();
     EXPECT_EQ(carried_over().size(), 2);
@@ -183,12 +187,9 @@ TEST(OldLimits, BecomeIndependentOnes) {
             topic.add_settings()->set_name(name);
             topic.mutable_settings()->rbegin()->set_value(value);
         }
-        const TopicSettings stored = store::settings_of(topic);
         store::convert_limits(record);
         EXPECT_EQ(limits_in(store::present_settings(record)), wanted);
         EXPECT_THAT(topic.limits().carried_over(), testing::UnorderedElementsAreArray(carried));
-        EXPECT_TRUE(store::finish_limits(record, false).ok());
-        EXPECT_EQ(store::settings_of(topic), stored);
     };
     const TopicSettings both{{kAgeSetting, "7"}, {kPartitionSizeSetting, "50"}};
     const TopicSettings share{{kPartitionSizeSetting, "50"}};

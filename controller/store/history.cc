@@ -142,7 +142,7 @@ Task<Result<StoredStream>> StreamStore::drop_chunk(StreamName name, StoredStream
 
 Task<Result<void>> StreamStore::note_ends(StreamName name, metadata::ChangeId created,
                                           std::map<SegmentId, std::int64_t> ends) {
-    if (ends.empty() || !allows(feature::kSegmentEnds)) co_return ok();
+    if (ends.empty()) co_return ok();
     const std::string path = epoch_path(name, 0).bucket;
     MR_CO_TRY(const metadata::Check same, co_await same_node(name, stream_path(name).node, created));
     MR_CO_TRY(const metadata::Node node, co_await metadata_.get(path));

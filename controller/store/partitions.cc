@@ -265,17 +265,16 @@ Result<std::vector<KeyRange>> even_layout(const records::StreamRecord& record) {
 }
 
 Result<records::StreamRecord> plan_more_partitions(const StreamName& name, const StoredStream& stream,
-                                                   std::size_t count, const Owners& owners, bool is_ordered) {
+                                                   std::size_t count, const Owners& owners) {
     std::vector<KeyRange> keys = partition_keys(stream.record.topic());
     stream::halve_widest(keys, count);
     return plan_partitioning(name, stream, stream.record.topic(), keys, owners,
-                             is_ordered && !MR_MUTANT("topic.grows_without_barrier"),
-                             merges_before(stream.record, keys));
+                             !MR_MUTANT("topic.grows_without_barrier"), merges_before(stream.record, keys));
 }
 
 Result<records::StreamRecord> plan_conversion(const StreamName& name, const StoredStream& stream,
                                               const std::vector<stream::Segment>& kept, std::size_t count,
-                                              const Owners& owners, std::uint64_t topic_id, bool is_ordered) {
+                                              const Owners& owners, std::uint64_t topic_id) {
     const std::vector<double> borders = stream::uncrossed_borders(to_epoch(stream.record.current()), kept);
     const std::size_t most = std::min(borders.size() + 1, stream::kConvertedPartitionsMax);
     if (count > most) {
@@ -294,8 +293,8 @@ Result<records::StreamRecord> plan_conversion(const StreamName& name, const Stor
     topic.set_containers(static_cast<std::uint32_t>(owners.size()));
     adopt_policy(topic, retention_policy(stream.record.config()), static_cast<std::int64_t>(count));
     // Only binary keys move. A single segment precedes all new ones anyway, and a sealed stream gets no more events.
-    const bool has_barrier = is_ordered && stream.record.current().segments_size() > 1 &&
-                             stream.record.state() != records::StreamRecord::SEALED;
+    const bool has_barrier =
+        stream.record.current().segments_size() > 1 && stream.record.state() != records::StreamRecord::SEALED;
     return plan_partitioning(name, stream, std::move(topic), stream::partitions_between(borders, count), owners,
                              has_barrier);
 }

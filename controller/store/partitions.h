@@ -50,14 +50,13 @@ std::variant<stream::ScalePlan, stream::ScaleRefused> plan_scale_of(const Stream
 Result<std::vector<KeyRange>> even_layout(const records::StreamRecord& record);
 
 // These two return the record with the intent. kFailedPrecondition names the obstacle.
-// `is_ordered`: the cluster allows feature::kOrderedGrowth.
 // REQUIRES: the stream has no intent; `count` is above its number of partitions.
 Result<records::StreamRecord> plan_more_partitions(const StreamName& name, const StoredStream& stream,
-                                                   std::size_t count, const Owners& owners, bool is_ordered);
+                                                   std::size_t count, const Owners& owners);
 // `kept` are the segments that the head has not passed.
 Result<records::StreamRecord> plan_conversion(const StreamName& name, const StoredStream& stream,
                                               const std::vector<stream::Segment>& kept, std::size_t count,
-                                              const Owners& owners, std::uint64_t topic_id, bool is_ordered);
+                                              const Owners& owners, std::uint64_t topic_id);
 
 // Makes the planned topic the record's own. REQUIRES: record.has_partitioning().
 void adopt_partitions(records::StreamRecord& record);

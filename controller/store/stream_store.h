@@ -81,13 +81,12 @@ inline constexpr std::size_t kPageNames = 1000;
 class StreamStore {
 public:
     // A node of a cluster passes the cluster's level. Without one, the store uses all features.
-    StreamStore(metadata::MetadataStore& metadata, Clock& clock, FeatureLevel level = {})
+    StreamStore(metadata::MetadataStore& metadata, Clock& clock, FeatureLevel level = all_features)
         : metadata_{metadata, clock}, level_{std::move(level)} {}
 
     // Whether the records and rules of a feature may be written. The answer can turn true at any time, and never
     // turns back. Another controller may learn it earlier, so code that reads must accept such records at any level.
-    bool allows(Feature feature) const { return millrace::allows(level(), feature); }
-    std::uint32_t level() const { return level_ ? level_() : kNewestLevel; }
+    bool allows(Feature feature) const { return millrace::allows(level_(), feature); }
 
     // Initializes an empty store, or checks and upgrades the format of an existing one. kUnsupported: a newer version
     // wrote it.
@@ -99,7 +98,7 @@ public:
     // kClosed: `stopped` has returned true.
     Task<Result<void>> finish_tidying(std::function<bool()> stopped);
 
-    // Returns a proto::Ticket for a client's next change, or 0 if the feature level has none.
+    // Returns a proto::Ticket for a client's next change.
     Task<Result<std::uint64_t>> new_ticket();
 
     // Errors: kAlreadyExists; those of creation_checks().

@@ -10,7 +10,7 @@ namespace millrace::controller::store {
 
 // A read could return an old id. The id of a write exceeds those of all changes that have ended.
 Task<Result<std::uint64_t>> StreamStore::new_ticket() {
-    if (!allows(feature::kTickets) || MR_MUTANT("controller.no_tickets")) co_return std::uint64_t{0};
+    if (MR_MUTANT("controller.no_tickets")) co_return std::uint64_t{0};
     Operations operations{metadata::Set{std::string{kIntents}, ""}};
     MR_CO_TRY(const metadata::ChangeId written, co_await metadata_.multi(std::move(operations), Purpose::kMakesRoom));
     co_return written.number();

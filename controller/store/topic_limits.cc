@@ -66,30 +66,17 @@ void put_topic_settings(records::TopicRecord& topic, const TopicSettings& settin
 void convert_with(StreamRecord& record, std::int64_t partitions) {
     if (record.topic().has_limits()) return;
     const ConvertedLimits now = from_old_form(record, partitions);
-    put_topic_settings(*record.mutable_topic(), now.settings);
-    records::LimitsRecord& limits = *record.mutable_topic()->mutable_limits();
+    records::TopicRecord& topic = *record.mutable_topic();
+    put_topic_settings(topic, now.settings);
+    topic.clear_ages_by_offset();
+    topic.clear_sizes_by_offset();
+    topic.clear_is_policy_new();
+    records::LimitsRecord& limits = *topic.mutable_limits();
     for (const char* const limit : now.carried_over) limits.add_carried_over(limit);
 }
 
 std::string share_of(std::int64_t bytes, std::int64_t partitions) {
     return std::to_string(bytes <= 0 ? 0 : (bytes - 1) / partitions + 1);
-}
-
-void to_old_form(StreamRecord& record) {
-    records::TopicRecord& topic = *record.mutable_topic();
-    TopicSettings settings = settings_of(topic);
-    const TopicLimits limits = limits_in(settings);
-    for (const char* const limit : kOwnLimitSettings) settings.erase(limit);
-    if (!limits.age_ms && limits.max_age_ms) settings[kAgeSetting] = std::to_string(*limits.max_age_ms);
-    const std::optional<std::int64_t> whole = limits.topic_bytes ? limits.topic_bytes : limits.max_bytes;
-    const bool shows_share = whole && !limits.partition_bytes;
-    if (shows_share) settings[kPartitionSizeSetting] = share_of(*whole, partition_count(record));
-    put_topic_settings(topic, settings);
-    topic.set_sizes_by_offset(!shows_share);
-    topic.set_ages_by_offset(!is_carried_over(topic, limits.age_ms ? kAgeSetting : kMaxAgeSetting));
-    if (!is_carried_over(topic, limits.topic_bytes ? kWholeSizeSetting : kMaxSizeSetting))
-        topic.set_is_policy_new(true);
-    topic.clear_limits();
 }
 
 // A policy has only one unit, so it shows the ages if there are any. It takes 0 for "no bound".
@@ -117,22 +104,6 @@ TopicSettings present_settings(const StreamRecord& record) {
 }
 
 void convert_limits(StreamRecord& record) { convert_with(record, partition_count(record)); }
-
-Result<void> finish_limits(StreamRecord& record, bool may_stay) {
-    if (may_stay) {
-        record.mutable_topic()->clear_ages_by_offset();
-        record.mutable_topic()->clear_sizes_by_offset();
-        record.mutable_topic()->clear_is_policy_new();
-        return ok();
-    }
-    const TopicLimits wanted = limits_in(present_settings(record));
-    to_old_form(record);
-    if (limits_in(present_settings(record)) == wanted) return ok();
-    return Error{ErrorCode::kFailedPrecondition,
-                 "below feature level 6, topic '" + record.topic().name() +
-                     "' cannot have these limits together. Remove the others with '--retention none', or run "
-                     "'millrace cluster finish-upgrade' first"};
-}
 
 bool is_carried_over(const records::TopicRecord& topic, std::string_view limit) {
     return std::ranges::count(topic.limits().carried_over(), limit) > 0;
@@ -201,10 +172,8 @@ void adopt_policy(records::TopicRecord& topic, const std::optional<RetentionPoli
 }
 
 void follow_partition_count(StreamRecord& record, std::int64_t before) {
-    const bool has_old_form = !record.topic().has_limits();
     convert_with(record, before);
     show_policy(record);
-    if (has_old_form) to_old_form(record);
 }
 
 }  // namespace millrace::controller::store

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Keeps a topic's limits in its record (docs/formats/topic-cuts.md). The limits are settings, and the stream's policy
-// only shows them. A record without TopicRecord.limits has the old form, which nodes of version 0.6 understand.
-// A change calls convert_limits(), edits the record, and calls finish_limits(). Pure; any thread.
+// only shows them. A record without TopicRecord.limits has the old form of version 0.6, so a change calls
+// convert_limits() first. Pure; any thread.
 #pragma once
 
 #include <cstdint>
@@ -19,8 +19,6 @@ namespace millrace::controller::store {
 TopicSettings present_settings(const records::StreamRecord& record);
 // Gives the record the present form. A limit whose rule was another is marked as carried over.
 void convert_limits(records::StreamRecord& record);
-// Returns the record to the old form, unless `may_stay`. kFailedPrecondition: that form cannot hold these limits.
-Result<void> finish_limits(records::StreamRecord& record, bool may_stay);
 
 // These require the present form.
 bool is_carried_over(const records::TopicRecord& topic, std::string_view limit);

@@ -30,7 +30,7 @@ public:
     metadata::MemoryMetadataStore metadata{world_.clock()};
 
     std::uint64_t epochs_before_head = 1;  // takes effect at the next restart
-    std::uint32_t level = kNewestLevel;
+    std::uint32_t level = all_features();
 
     explicit Cluster(std::uint64_t seed = 1);
     ~Cluster();

@@ -7,7 +7,6 @@ namespace millrace::controller::transactions {
 
 Task<Result<Created>> Coordinator::create(std::chrono::milliseconds lease, std::size_t count, std::uint64_t tag) {
     last_request_ = clock_.now();
-    if (!context_.streams.allows(feature::kJobMarks)) tag = 0;
     // A spare has no tag.
     std::optional<Created> created;
     if (tag == 0) created = co_await take_spares(lease, count);

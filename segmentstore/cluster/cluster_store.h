@@ -89,7 +89,7 @@ private:
     bool knows_its_containers_ = false;
     FeatureLevel ask_level_;
     std::function<bool()> ask_lack_of_room_;
-    std::atomic<std::uint32_t> level_{kOldestLevel};
+    std::atomic<std::uint32_t> level_{0};
     std::atomic<bool> lacks_room_{false};
     Signal closing_;
     Gate gate_;

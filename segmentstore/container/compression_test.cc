@@ -87,21 +87,6 @@ TEST_F(CompressionTest, AWindowIsWrittenOnceAndAReplayFetchesLittle) {
     EXPECT_LT(storage.bytes_read() - before, written.size() / 4);
 }
 
-TEST_F(CompressionTest, NothingIsCompressedBeforeTheFeatureLevel) {
-    options.tiering.level = [] { return feature::kCompressedExtents.level - 1; };
-    options.tiering.compresses_log = true;
-    restart(Compression::kOn);
-    write(100'000);
-    for (const Bytes& entry : disk.entries) EXPECT_EQ(entry.view()[0], std::byte{kContainerFormat});
-    flush();
-    world.run_for(2h);
-    EXPECT_EQ(ratio(), 1);
-    options.tiering.level = [] { return kNewestLevel; };
-    restart();
-    world.run_for(2h);
-    EXPECT_LT(ratio(), 0.25);
-}
-
 TEST_F(CompressionTest, OldHistoryShrinksBehindItsIndexesAndThenRests) {
     write_windows(40, 20'000);
     world.run_for(1h);

@@ -83,7 +83,7 @@ Task<Result<void>> Container::replay_log() {
     LogWriter::Events events{[this](Lsn lsn, std::optional<LogPosition> end) { on_committed(lsn, end); },
                              [this](bool is_full) { on_full(is_full); },
                              [this](Error error) { on_failed(std::move(error)); }, options_.log_refusing};
-    if (options_.tiering.compresses_log) events.compresses = [this] { return may_use(feature::kCompressedEntries); };
+    events.compresses = options_.tiering.compresses_log;
     writer_ = std::make_unique<LogWriter>(executor_, clock_, log_, std::move(events));
     writer_->start();
     if (!options_.read_only && !log_.is_exclusive()) {

@@ -239,8 +239,7 @@ Task<void> LogWriter::send_loop() {
         if (entries_.size() > sending_) wake();  // there may be work for another loop
         // Entries must reach the log in order, so the loop compresses them itself.
         std::vector<Bytes> packed;
-        if (Bytes whole = events_.compresses && events_.compresses() ? compress_entry(entry->pieces) : Bytes{};
-            !whole.empty())
+        if (Bytes whole = events_.compresses ? compress_entry(entry->pieces) : Bytes{}; !whole.empty())
             packed.push_back(std::move(whole));
         Result<log::Index> result = co_await (packed.empty() ? log_.append_checksummed(entry->pieces, entry->crc)
                                                              : log_.append(std::move(packed)));

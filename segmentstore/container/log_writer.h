@@ -50,8 +50,7 @@ public:
         // Whether the log has refused an append and the answer may still be on its way. Another entry sent now could
         // overtake the refused one. May be empty: then the log itself prevents that.
         std::function<bool()> refusing;
-        // Whether the next entry should be compressed. May be empty: never.
-        std::function<bool()> compresses{};
+        bool compresses = false;  // whether the entries should be compressed
     };
 
     LogWriter(Executor executor, Clock& clock, log::DurableLog& log, Events events);

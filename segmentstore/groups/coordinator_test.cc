@@ -339,7 +339,6 @@ TEST_F(CoordinatorTest, ParkedRecordsOutlastARewriteInPartsAndLeaveRoomForOffset
     const GroupKey key{"s", "g", false, PartitionKey{1, 0}};
     Queue& queue = *coordinator->add_queue(key);
     queue.begin({1}, kParked);
-    queue.store_accounts();
     for (std::int64_t offset = 0; offset < kParked; ++offset)
         queue.park({static_cast<std::uint64_t>(offset % 1000), offset, 5, RecordState::kPaused});
     ASSERT_TRUE(commits(coordinator->store_queue(key, true)));

@@ -124,12 +124,8 @@ std::int64_t Queue::start() const {
     return lowest;
 }
 
-void Queue::store_accounts() {
-    if (!std::exchange(has_accounts_, true)) change_.account = account_;
-}
-
 void Queue::set_account(const QueueAccount& account) {
-    if (std::exchange(account_, account) != account && has_accounts_) change_.account = account;
+    if (std::exchange(account_, account) != account) change_.account = account;
 }
 
 const Backlog* Queue::backlog(std::uint64_t key) const {
@@ -188,7 +184,6 @@ RecordSpan Queue::cut_parked(std::int64_t offset) {
 }
 
 void Queue::remember_dead(DeadRange range) {
-    if (!has_accounts_) return;
     add_dead_range(dead_, range);
     add_dead_range(change_.dead, range);
 }
@@ -215,7 +210,7 @@ Change Queue::whole() const {
     Change change{.replaces = exists() && (parked_.empty() || MR_MUTANT("queues.rewrite_drops_parked")),
                   .queue = {head_}};
     for (const auto& [end, run] : runs_) change.queue.ranges.push_back(run);
-    if (has_accounts_) change.queue.account = account_;
+    if (exists()) change.queue.account = account_;
     change.queue.backlogs = backlogs_;
     change.queue.dead = dead_;
     return change;
@@ -246,7 +241,6 @@ void Queue::apply(const Change& change) {
         if (exists()) overwrite({range});
     }
     if (!exists()) return;
-    has_accounts_ = has_accounts_ || change.queue.account;
     account_ = change.queue.account.value_or(account_);
     for (const auto& [key, one] : change.queue.backlogs) {
         if (one.first < one.end && !MR_MUTANT("queues.new_owner_forgets_backlogs"))

@@ -55,7 +55,7 @@ public:
 
     // Does nothing if all its offsets are finished.
     void put(const Run& run);
-    // Makes finished records wait for their first delivery. REQUIRES: has_accounts(); at most kWindowRecordsMax.
+    // Makes finished records wait for their first delivery. REQUIRES: at most kWindowRecordsMax.
     void reopen(std::int64_t first, std::int64_t end);
     // Changes only the time, so nothing needs storing.
     void prolong(const Run& run) { overwrite(run); }
@@ -78,21 +78,16 @@ public:
     std::int64_t failing() const { return failing_; }
     bool has_locks(std::uint64_t holder) const { return held_.contains(holder); }
 
-    // Call this once feature::kQueueAccounts is allowed. Until then the account lies only in memory, and the queue has
-    // neither backlogs nor parked records, and remembers no dead ones.
-    void store_accounts();
-    bool has_accounts() const { return has_accounts_; }
     const QueueAccount& account() const { return account_; }
     void set_account(const QueueAccount& account);
 
     const std::map<std::uint64_t, Backlog>& backlogs() const { return backlogs_; }
     // Null if the key has none.
     const Backlog* backlog(std::uint64_t key) const;
-    // REQUIRES: has_accounts().
     void set_backlog(std::uint64_t key, const Backlog& backlog);
 
     const ParkedRecords& parked() const { return parked_; }
-    // The caller then finishes its offset. REQUIRES: has_accounts().
+    // The caller then finishes its offset.
     void park(const ParkedRecord& record);
     // Gives the record its run back. Returns false if it has one already, as after an accepted loss in the log.
     bool unpark(const ParkedRecord& record, const Run& run);
@@ -134,7 +129,6 @@ private:
     std::int64_t failed_ = 0;
     std::int64_t failing_ = 0;
     std::map<std::uint64_t, std::int64_t> held_;
-    bool has_accounts_ = false;
     QueueAccount account_;
     std::map<std::uint64_t, Backlog> backlogs_;
     ParkedRecords parked_;

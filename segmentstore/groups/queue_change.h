@@ -122,7 +122,6 @@ struct QueueChange {
 
     std::optional<QueueHead> head{};
     std::vector<QueueRange> ranges{};  // a later one overwrites an earlier one
-    // The rest needs feature::kQueueAccounts.
     std::optional<QueueAccount> account{};
     std::map<std::uint64_t, Backlog> backlogs{};  // by the hashes of their keys
     std::int64_t dead_from = 0;                   // forgets the dead records before it, and precedes `dead`

@@ -208,8 +208,7 @@ std::int64_t Window::settle(std::uint64_t holder, std::int64_t first, std::int64
         } else if (outcome == Outcome::kReject) {
             give_up(run, RecordState::kRejected);
         } else if (outcome == Outcome::kUndelivered) {
-            // An older node refuses a stored record without deliveries.
-            const int deliveries = std::max(run.mark.deliveries - 1, queue_.has_accounts() ? 0 : 1);
+            const int deliveries = std::max(run.mark.deliveries - 1, 0);
             const RecordState state = pause > Time{0} ? RecordState::kPaused : RecordState::kWaiting;
             change({{run.first, run.end, {state, static_cast<std::int16_t>(deliveries)}},
                     pause > Time{0} ? now + pause : Time{0}});

@@ -18,9 +18,7 @@ constexpr Time kScanPauseMin{10};
 
 }  // namespace
 
-bool Window::may_park() const {
-    return queue_.has_accounts() && (memory_.may_park || queue_.parked_weight() < kParkedBytesAnyway);
-}
+bool Window::may_park() const { return memory_.may_park || queue_.parked_weight() < kParkedBytesAnyway; }
 
 bool Window::has_too_many_failed() const {
     return queue_.failed() > 0 && !may_park() && counted() >= capacity() / 4 * 4 && lanes_[kUsual].is_empty();
@@ -40,7 +38,7 @@ Time Window::pause_end(const ParkedRecord& record) const {
 
 void Window::make_room(Time now) {
     const auto is_full = [this](std::size_t quarters) {
-        return queue_.has_accounts() && keeps_bytes_ && !has_room(quarters) && lanes_[kUsual].is_empty();
+        return keeps_bytes_ && !has_room(quarters) && lanes_[kUsual].is_empty();
     };
     if (is_full(4)) {
         make_backlogs();

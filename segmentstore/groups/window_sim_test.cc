@@ -48,9 +48,7 @@ public:
     std::string run() {
         queue_.begin({1}, 0);
         window_.emplace(queue_, settings_, now_);
-        const int upgrade_at = random_.one_in(3) ? static_cast<int>(below(600)) : 0;
         for (int step = 0; step < 600 && fault_.empty(); ++step) {
-            if (step == upgrade_at) queue_.store_accounts();
             const std::uint64_t kind = below(24);
             if (kind < 3) append();
             if ((kind >= 3 && kind < 6) || kind > 21) read();
@@ -109,16 +107,7 @@ private:
     }
     Time end_of_lock(const Entry& one) const { return now_ + std::max<Time>(one.mark.length, settings_.lock); }
 
-    void store() {
-        Change change = queue_.take_change();
-        const auto is_new = [](const QueueRange& one) {
-            return one.mark.state != kFinished && one.mark.deliveries == 0;
-        };
-        expect(queue_.has_accounts() || (change.queue == QueueChange{change.queue.head, change.queue.ranges} &&
-                                         std::ranges::none_of(change.queue.ranges, is_new)),
-               "a change that an older node refuses", 0);
-        store_queue_change(std::move(change), log_);
-    }
+    void store() { store_queue_change(queue_.take_change(), log_); }
     void configure() {
         settings_.is_ordered = !random_.one_in(4);
         settings_.lock = Time{1000 + 500 * below(2)};
@@ -191,7 +180,7 @@ private:
     void die(Entry& one) {
         ++dead_;
         one.mark = {kFinished};
-        one.may_return = queue_.has_accounts();
+        one.may_return = true;
     }
     void end_lock(std::int64_t offset, Entry& one, Outcome outcome, Time pause = {}) {
         std::int16_t count = one.mark.deliveries;
@@ -202,7 +191,7 @@ private:
             one.mark = {outcome == Outcome::kReject ? kRejected : kExhausted, count};
             if (settings_.dead_letters.empty()) die(one);
         } else {
-            if (outcome == Outcome::kUndelivered && (count > 1 || queue_.has_accounts())) --count;
+            if (outcome == Outcome::kUndelivered) --count;
             if (outcome == Outcome::kRelease || (outcome != Outcome::kUndelivered && count >= 5)) pause = pause_of(one);
             // A record that may crash workers gets a pause of its own, which must be short.
             const Queue::Run stored = queue_.runs(offset, offset + 1).at(0);
@@ -277,8 +266,6 @@ private:
         expect(found == retried, "a second retry", 0);
     }
     void fail_over() {
-        // An account that lay only in memory is lost.
-        if (!queue_.has_accounts()) deleted_before_ += queue_.account().deleted;
         load_queue(log_.view(), queue_);
         window_.emplace(queue_, settings_, now_);
         for (auto& [offset, one] : list_)
@@ -304,7 +291,7 @@ private:
             expect(offset >= start || !is_open(one), "an unfinished record before the start", offset);
             locked += one.mark.state == kLocked ? 1 : 0;
         }
-        const std::int64_t deleted = queue_.account().deleted + deleted_before_;
+        const std::int64_t deleted = queue_.account().deleted;
         expect(locked == queue_.locked() && locked <= settings_.locks_max && dead_ + deleted == queue_.head().dead &&
                    (deletes_ || deleted == 0),
                "another count", 0);
@@ -322,7 +309,7 @@ private:
         window_->set_limit(500 + below(10'000), true);
         window_->set_memory({});
         // The locks of some keys only expire.
-        if (settings_.delivery_limit == 0 && queue_.has_accounts()) {
+        if (settings_.delivery_limit == 0) {
             stuck_keys_ = {settings_.is_ordered ? "0" : "3", "4", "7", "8", "9", "10", "11"};
             const auto is_done = [this](const auto& one) { return is_stuck(one.second) || !is_open(one.second); };
             work_until([&] { return std::ranges::all_of(list_, is_done); });
@@ -336,7 +323,7 @@ private:
             deleted += one.mark.state != kFinished ? 1 : 0;
         }
         // The window's owner counts the records that the window has never seen.
-        expect(queue_.account().deleted + deleted_before_ <= deleted + 8, "too many deleted records", 0);
+        expect(queue_.account().deleted <= deleted + 8, "too many deleted records", 0);
         expect(
             queue_.runs().size() == 1 && window_->weight() == 0 && queue_.parked_weight() == 0 && queue_.failed() == 0,
             "memory is left", end_);
@@ -357,7 +344,6 @@ private:
     std::map<std::int64_t, Entry> list_;
     std::int64_t end_ = 0;
     std::int64_t dead_ = 0;  // without the deleted records
-    std::int64_t deleted_before_ = 0;
     Time now_{0};
     Queue queue_;
     std::optional<Window> window_;
@@ -409,7 +395,6 @@ protected:
         key_at_ = key_at ? std::move(key_at) : [](std::int64_t offset) { return std::to_string(offset); };
         settings.is_ordered = true;
         queue_.begin({.nonce = 1, .partition = "p"}, 0);
-        queue_.store_accounts();
         window_.emplace(queue_, settings, now_);
     }
     // Reads until the window has records, and locks them.

@@ -9,6 +9,7 @@
 #include <functional>
 #include <string>
 
+#include "common/base/feature_level.h"
 #include "common/base/result.h"
 #include "segmentstore/store/principal.h"
 #include "segmentstore/store/segment_store.h"
@@ -22,7 +23,7 @@ struct SessionOptions {
     std::chrono::nanoseconds incomplete_limit = SegmentStoreOptions::kIncompleteLimit.initial;
     std::chrono::nanoseconds stall_limit = SegmentStoreOptions::kStallLimit.initial;
     std::string name;
-    FeatureLevel level = [] { return kNewestLevel; };
+    FeatureLevel level = all_features;
     const TokenVerifier* tokens = nullptr;  // null if security is off
     std::function<bool(const ByteStream&)> is_node = nullptr;
 

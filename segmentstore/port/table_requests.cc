@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/runtime/mutant.h"
 #include "segmentstore/tables/receipts.h"
 #include "segmentstore/tables/tables.h"
 
@@ -52,7 +53,8 @@ void TableRequests::on(tables::Request request, const Permit& permit) {
 
 void TableRequests::send_ticket(const wire::GetSegmentAttribute& request) {
     const ContainerHandle& container = shared_.container_for(request.segment);
-    const bool is_offered = container->may_use(feature::kTableReceipts);
+    // Tests make this store act like Pravega's, which has no tickets. Only then can a client repeat an update blindly.
+    const bool is_offered = !MR_MUTANT("tables.no_tickets") && !MR_MUTANT("tables.repeat_blindly");
     replies_.send(wire::SegmentAttribute{request.request_id,
                                          is_offered ? tables::ticket_of(*container) : container::kNoAttributeValue});
 }

@@ -89,7 +89,7 @@ struct SegmentStoreOptions {
     tiering::Compression compression = tiering::Compression::kOn;
     bool compresses_log = false;
     // The feature level, for the containers and the ports. Any thread that runs containers.
-    FeatureLevel level = [] { return kNewestLevel; };
+    FeatureLevel level = all_features;
     std::uint64_t compaction_rate = kCompactionRate.initial;  // in bytes per second, for each loop
     std::chrono::nanoseconds compaction_grace = kCompactionGrace.initial;
     std::chrono::nanoseconds scrub_every = kScrubEvery.initial;

@@ -129,7 +129,6 @@ std::optional<Answer> Call::change(Change::Kind kind, std::int64_t expected_leng
 }
 
 std::optional<Answer> Call::change_once(const wire::ChangeTable& message) {
-    if (!container_.may_use(feature::kTableReceipts)) return unsupported("changeTable");
     if (!is_well_formed(message))
         return illegal("a request has up to 256 updates whose sizes add up to its entries, and a removal has no value");
     const Receipts& receipts = state_->receipts();

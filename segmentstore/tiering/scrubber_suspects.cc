@@ -175,10 +175,8 @@ Task<void> Scrubber::fetch_from_log(const References& damaged) {
     }
 }
 
-// Nodes of an older level would take a refused object with a note for a damaged one.
 void Scrubber::keep_refusal(ObjectId id) {
-    if (allows(options_.level(), feature::kRefusedObjects) && parts_.table.damage().refused().contains(id))
-        parts_.steps.container().set_note(container::note_of(id), true);
+    if (parts_.table.damage().refused().contains(id)) parts_.steps.container().set_note(container::note_of(id), true);
 }
 
 Task<Result<void>> Scrubber::retry_refused() {

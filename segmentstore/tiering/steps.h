@@ -62,11 +62,11 @@ struct TieringOptions {
     std::uint64_t scrub_bytes_per_second = 1024 * 1024;
 
     // Decides which formats the container may write.
-    FeatureLevel level = [] { return kNewestLevel; };
+    FeatureLevel level = all_features;
     Compression compression = Compression::kOff;
     // Whether the container compresses the entries of its log too.
     bool compresses_log = false;
-    bool compresses() const { return compression != Compression::kOff && allows(level(), feature::kCompressedExtents); }
+    bool compresses() const { return compression != Compression::kOff; }
     // Deleted and truncated bytes leave long-term storage within this time. It also limits max_age and grace.
     std::chrono::nanoseconds erase_within = std::chrono::hours{24};
     // An object that compaction has replaced stays this long, for backups and tools that follow an older snapshot.

@@ -77,17 +77,6 @@ Task<Result<std::int64_t>> first_kept(container::Container& container, SegmentHa
     co_return frames.start.offset.number();
 }
 
-Task<Result<std::int64_t>> start_after(container::Container& container, SegmentHandle segment, EventPosition position) {
-    const container::SegmentFrames& frames = frames_of(*segment);
-    if (position.number() == PartitionQuery::kAll)
-        co_return frames.end.stored > StoredPosition{0} ? frames.end.offset.number() : 0;
-    if (position <= frames.start.event || position > frames.end.event) co_return 0;
-    if (position == frames.end.event && !frames.has_transactions) co_return frames.end.offset.number();
-    const Result<TopicCut> cut = co_await find_cut(container, segment, position);
-    if (!cut && !cut.error().is(ErrorCode::kCorrupt)) co_return cut.error();
-    co_return cut ? cut->offset.number() : 0;
-}
-
 Task<Result<std::int64_t>> answer_once(ContainerHandle container, SegmentHandle segment, PartitionQuery query) {
     using enum PartitionQuery::Kind;
     const container::SegmentFrames& frames = frames_of(*segment);
@@ -134,8 +123,6 @@ Task<Result<std::int64_t>> answer_once(ContainerHandle container, SegmentHandle 
             co_return co_await position_after_cut(*container, segment, RecordOffset{query.number});
         case kFirstKept:
             co_return co_await first_kept(*container, segment, EventPosition{query.number});
-        case kStartAfter:
-            co_return co_await start_after(*container, segment, EventPosition{query.number});
     }
     co_return view.start.number();
 }

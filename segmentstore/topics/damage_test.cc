@@ -883,19 +883,6 @@ TEST_F(RefusalTest, NoAcceptanceGivesUpARefusedObject) {
     EXPECT_EQ(consumed(), (Values{"a", "c"}));
 }
 
-TEST_F(RefusalTest, AReaderNamesItWithoutANoteBesideOlderNodes) {
-    tiering.level = [] { return kOldestLevel; };
-    start();
-    produce_windows({"a", "b"});
-    restart();
-    refuse(extents()[1]);
-    EXPECT_EQ(consumed(), (Values{"a", "failed"}));
-    world.run_for(10s);
-    EXPECT_TRUE(names(scrubber().refusals(), extents()[1]));
-    EXPECT_EQ(scrubber().report(), "");
-    EXPECT_EQ(container->segments().size(), 1u);
-}
-
 TEST_F(RefusalTest, AStalledScrubIsReportedAndPassesASingleFailingObject) {
     tiering.scrub_every = 24h;
     start();

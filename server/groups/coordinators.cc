@@ -58,10 +58,8 @@ bool may_share(const Caller& caller, const groups::GroupKey& key, const groups::
            (std::ranges::all_of(group.offsets(), may_read) && std::ranges::all_of(group.starts(), may_read));
 }
 
-std::string owner_name(const Shared& shared, const Caller& caller) {
-    const bool has_owners = caller.identity && caller.identity->user && !shared.loops.empty() &&
-                            allows(shared.loops.front()->shard.commons().options.level(), feature::kOwners);
-    return has_owners ? caller.identity->user->name : "";
+std::string owner_name(const Caller& caller) {
+    return caller.identity && caller.identity->user ? caller.identity->user->name : "";
 }
 
 bool may_manage(const Caller& caller, const groups::GroupKey& key, const std::string& owner,

@@ -29,8 +29,8 @@ bool may_read_topic(const Caller& caller, const std::string& scope, const std::s
 // As with a reader group, a user needs READ_UPDATE on the group or else READ on all topics that it has offsets for.
 bool may_share(const Caller& caller, const groups::GroupKey& key, const groups::Group& group);
 std::string why_not_shared(const Caller& caller, const groups::GroupKey& key);
-// The name under which the caller owns groups. Empty without security, and below the feature level of owners.
-std::string owner_name(const Shared& shared, const Caller& caller);
+// The name under which the caller owns groups. Empty without security.
+std::string owner_name(const Caller& caller);
 // Whether the caller may reset, configure and delete a group that has this owner and these topics.
 bool may_manage(const Caller& caller, const groups::GroupKey& key, const std::string& owner,
                 const std::vector<std::string>& topics);

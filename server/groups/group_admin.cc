@@ -262,9 +262,7 @@ GroupAdmin::Answer GroupAdmin::issue_ticket(const Caller& caller, Request reques
 }
 
 GroupAdmin::Answer GroupAdmin::ask_for_ticket(Request request) {
-    if (shared_.loops.empty() || MR_MUTANT("groups.no_tickets") ||
-        !allows(shared_.loops.front()->shard.commons().options.level(), feature::kTickets))
-        co_return records::KafkaGroups{};
+    if (shared_.loops.empty() || MR_MUTANT("groups.no_tickets")) co_return records::KafkaGroups{};
     co_return co_await ask_owner(std::move(request));
 }
 
@@ -408,7 +406,7 @@ GroupAdmin::Answer GroupAdmin::serve_group(const Caller& caller, Request request
                              .object = request.scope() + "/" + escaped_group_id(request.group()),
                              .detail = detail};
     const bool changes = action != Request::CONFIGURE || (!request.only_checks() && !request.settings().empty());
-    if (changes) MR_CO_TRY_VOID(check_owner(caller, owner_name(shared_, caller), request, group));
+    if (changes) MR_CO_TRY_VOID(check_owner(caller, owner_name(caller), request, group));
     if (!moves) {
         topics.clear();
         for (const auto& topic : group.topics()) topics.insert(topic.name());
@@ -422,8 +420,7 @@ GroupAdmin::Answer GroupAdmin::serve_group(const Caller& caller, Request request
                           group.member_count() == 0 && !request.force();
     if (suspends) MR_CO_TRY_VOID(co_await suspend_queues(request.scope(), request.group(), topics));
     // A group that an operator prepares has no owner, so that its first consumer may commit without being a member.
-    request.set_owner(may_manage(caller, {request.scope(), request.group()}, "", {}) ? ""
-                                                                                     : owner_name(shared_, caller));
+    request.set_owner(may_manage(caller, {request.scope(), request.group()}, "", {}) ? "" : owner_name(caller));
     Result<records::KafkaGroups> answer =
         co_await (changes ? audit::change(entry, change_at_owner(request)) : ask_owner(request));
     if (!answer && suspends) (void)co_await refresh_queues(request.scope(), request.group());

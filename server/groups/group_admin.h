@@ -53,7 +53,6 @@ private:
     Answer retry_dead_records(Request request, std::set<std::string> topics);
     Answer list(const Caller& caller, Request request);
     Answer issue_ticket(const Caller& caller, Request request);
-    // Below feature level 6, the reply has no ticket.
     Answer ask_for_ticket(Request request);
     Answer change_at_owner(Request request);
     Answer copy_offsets(Request request);

@@ -4,7 +4,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/base/feature_level.h"
 #include "common/base/text.h"
 #include "proto/controller/ticket.h"
 #include "server/groups/group_admin.h"
@@ -51,9 +50,6 @@ Task<Result<void>> GroupAdmin::check_settings(const Caller& caller, Request& req
         if (value == (group.settings().contains(name) ? group.settings().at(name) : "")) continue;
         (*request.mutable_settings())[name] = value;
         if (name == groups::kSubscriberSetting && value == "true") {
-            if (!allows(shared_.loops.front()->shard.commons().options.level(), feature::kTopicLimits))
-                co_return Error{ErrorCode::kFailedPrecondition,
-                                "a queue can subscribe from feature level 6 on. Run 'millrace cluster finish-upgrade'"};
             // It holds retention back, and the group may later gain any topic of the scope.
             MR_CO_TRY_VOID(need_for_group_call(caller, Permission::kReadUpdate, auth::scope_resource(scope)));
         }
@@ -140,9 +136,6 @@ Task<Result<void>> GroupAdmin::suspend_queues(std::string scope, std::string gro
 }
 
 GroupAdmin::Answer GroupAdmin::retry_dead_records(Request request, std::set<std::string> topics) {
-    if (!allows(shared_.loops.front()->shard.commons().options.level(), feature::kQueueAccounts))
-        co_return Error{ErrorCode::kFailedPrecondition,
-                        "queues remember their dead records only after 'millrace cluster finish-upgrade'"};
     Request to_queues;
     to_queues.set_action(Request::RETRY_QUEUES);
     to_queues.set_scope(request.scope());

@@ -208,7 +208,7 @@ Task<std::vector<TopicOutcomes>> commit_offsets(Exchange& exchange, const Reques
     std::vector<groups::OffsetEdit> edits = co_await edits_of(exchange, request, failure);
     // Kafka's tools reset a group with a commit from outside it, and consumers that assign partitions commit so too.
     GroupUse use{.kind = RequestKind::kAdds, .needs_owner = generation < 0 ? NeedsOwner::kIfOwned : NeedsOwner::kNever};
-    const std::string user = owner_name(exchange.shared(), exchange.caller());
+    const std::string user = owner_name(exchange.caller());
     for (const groups::OffsetEdit& edit : edits) use.bytes += weight_of(edit.value);
     Code code = Code::kNone;
     const auto commit = [&](groups::Group& group, const groups::Context& context, groups::Ticket) {

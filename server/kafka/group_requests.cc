@@ -51,7 +51,7 @@ Task<Failure> run_on_group(Exchange& exchange, std::string id, GroupUse use, Gro
     const groups::GroupKey key{caller.scope, std::move(id)};
     const ContainerId place = groups::container_of_group(key, exchange.loop().shard.containers().size());
     Failure failure;
-    const std::string user = owner_name(exchange.shared(), caller);
+    const std::string user = owner_name(caller);
     std::string refusal;
     co_await exchange.run_on(exchange.loop().home_of(place), [&](Subrequest& subrequest) -> Task<void> {
         std::shared_ptr<groups::Coordinator> coordinator;

@@ -233,20 +233,13 @@ TEST_P(KafkaGroups, OffsetsBelongToOneTopic) {
 }
 
 TEST_P(KafkaGroups, ObeyOnlyTheirOwnerAndTheirMembers) {
-    static std::uint32_t level = 0;
-    level = feature::kOwners.level - 1;
-    store_options_.level = [] { return level; };
     set_users({"root:prn::*,READ_UPDATE", "ann:prn::/scope:kafka/*,READ", "intern:prn::/scope:kafka/*,READ"});
     start();
     Client& ann = connect_as("ann");
     Client& intern = connect_as("intern");
     create(connect_as("root"), "t");
-    for (const char* group : {"old", "gone"}) ASSERT_EQ(commit(ann, group, 1), Code::kNone);
-    EXPECT_EQ(remove(ann, "gone"), Code::kNone);
-    level = feature::kOwners.level;
 
     constexpr Code kDenied = Code::kGroupAuthorizationFailed;
-    EXPECT_EQ(remove(intern, "old"), kDenied);
     Admin with_topic;
     with_topic.add_topics()->set_name("t");
     with_topic.set_owner("intern");
@@ -256,6 +249,9 @@ TEST_P(KafkaGroups, ObeyOnlyTheirOwnerAndTheirMembers) {
         const auto reply = admin(action, group, request, "intern");
         return !reply && reply.error().is(ErrorCode::kPermissionDenied);
     };
+    // A reset by an administrator makes a group without an owner.
+    admin(Admin::RESET, "old", with_topic, "root").value();
+    EXPECT_EQ(remove(intern, "old"), kDenied);
     for (const char* group : {"old", "g"}) ASSERT_EQ(commit(ann, group, 1), Code::kNone);
     admin(Admin::CREATE_SHARE, "queue", with_topic, "ann").value();
     admin(Admin::CREATE_SHARE, "roots", with_topic, "root").value();
@@ -276,9 +272,6 @@ TEST_P(KafkaGroups, ObeyOnlyTheirOwnerAndTheirMembers) {
         EXPECT_TRUE(admin(Admin::RESET, group, {}, "ann").ok()) << group;
         EXPECT_EQ(remove(ann, group), Code::kNone) << group;
     }
-    admin(Admin::RESET, "prepared", with_topic, "root").value();
-    EXPECT_EQ(commit(ann, "prepared", 1), Code::kNone);
-    EXPECT_EQ(commit(intern, "prepared", 0), kDenied);
 }
 
 TEST_P(KafkaGroups, NeedPermissionOnTheGroupAndItsTopics) {

@@ -81,8 +81,7 @@ private:
         if (copies.empty() || copies == before) {
             co_return Error{ErrorCode::kFailedPrecondition,
                             "the flush has stored no metadata in '" + source_.place() +
-                                "'. Check that this storage belongs to the server at --controller, and that this is "
-                                "newer than version 0.6"};
+                                "'. Check that this storage belongs to the server at --controller"};
         }
         manifest_ = {};
         manifest_.generation = copies.back().generation;

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "common/base/text.h"
+#include "common/cluster/levels.h"
 #include "common/cluster/settings.h"
 #include "common/model/routing_hash.h"
 #include "proto/records/cluster.pb.h"

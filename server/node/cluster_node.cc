@@ -7,6 +7,7 @@
 #include "common/base/error_reasons.h"
 #include "common/base/text.h"
 #include "common/base/transient.h"
+#include "common/cluster/levels.h"
 #include "common/cluster/status.h"
 #include "common/limits/limits.h"
 #include "common/limits/stored_bytes.h"

@@ -5,6 +5,7 @@
 #include <chrono>
 #include <utility>
 
+#include "common/cluster/levels.h"
 #include "common/cluster/settings.h"
 #include "common/metadata/settled_store.h"
 #include "common/model/segment_name.h"

@@ -168,8 +168,8 @@ TEST(RaiseLevel, RefusesBesideAnOlderNodeAndWaitsForAKilledOne) {
     OldCluster::Process& older = old.connect();
     old.world.run([&] { return OldCluster::enter(older, 4); }).value();
     EXPECT_EQ(old.start(),
-              "node 7 at old:9090 runs Millrace 0.5.0, and this version serves only beside 0.6 or later. Stop all "
-              "older nodes before you start this one, or upgrade them to 0.6 first");
+              "node 7 at old:9090 runs Millrace 0.5.0, and this version serves only beside 0.7 or later. Stop all "
+              "older nodes before you start this one, or upgrade them to 0.7 first");
     EXPECT_EQ(old.settings().stat.version.number(), 0);
 
     older.kill();

@@ -144,7 +144,6 @@ MonotonicTime LiveQueue::maintain() {
     MonotonicTime until = is_asking_ ? time + kMaintenanceEvery : ask_at_;
     if (!is_open() || !follow_partition()) return until;
 
-    if (container_->may_use(feature::kQueueAccounts)) queue_->store_accounts();
     window_->set_memory({coordinator_->has_spare_room(key_, *queue_), coordinator_->has_room_to_park(key_)});
     if (const auto worst = std::exchange(wants_key_, false) ? window_->worst() : std::nullopt)
         window_->want_key(worst->first);

@@ -151,7 +151,6 @@ void LiveQueue::open_window(groups::Queue& stored, const groups::ShareSettings& 
     queue_ = &stored;
     counted_dead_ = queue_->head().dead;
     counted_deleted_ = queue_->account().deleted;
-    if (container_->may_use(feature::kQueueAccounts)) queue_->store_accounts();
     if (groups::QueueAccount account = queue_->account(); account.watched_from < 0) {
         const topics::PartitionView view{*container_, partition().name};
         account.watched_from = may_have_holes(*container_, *view.partition) ? view.end.number() : 0;
@@ -460,7 +459,7 @@ std::string LiveQueue::trouble() const {
         return "after a retry, or a change of order or isolation, records wait until the older locks have ended";
     if (coordinator_->room_for_locks(key_, *queue_) == 0)
         return "the groups have no memory for locks; delete unused groups, or raise kafka-memory-bytes";
-    if (window_->has_too_many_failed() && queue_->has_accounts() && window_->filled() < readable_end_)
+    if (window_->has_too_many_failed() && window_->filled() < readable_end_)
         return "so many records have failed that new ones wait; mend the workers, or raise kafka-memory-bytes";
     if (window_->unblocked() == 0 && waits_for_old_keys())
         return "the topic has gained partitions, so records wait for older ones of their keys in other partitions";

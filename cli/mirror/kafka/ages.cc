@@ -49,7 +49,6 @@ Task<Result<void>> fill_marks(PartitionNumbers open, AgesByTopic& ages, const Of
         for (int attempt = 1; !found && attempt < kAgeAttempts; ++attempt) found = co_await ask(open);
         MR_CO_TRY_VOID(found);
         for (const auto& [name, offset] : *found) {
-            if (offset < 0) co_return Error{ErrorCode::kUnsupported, "the source is below feature level 5"};
             records::CopyAges& its = ages.at(name.topic);
             its.mutable_marks(i)->set_offsets(name.index, offset);
             if (offset == 0 || i + 1 == its.marks_size()) open.erase(name);

@@ -52,10 +52,6 @@ Task<Result<void>> account_for_topic(const Context& context, const TopicCopy& to
     if (topic.id != 0) {
         MR_CO_TRY(copy, co_await describe_copy(context.target.controller, topic.stream, request));
     }
-    if (bytes >= 0 && copy.reaches_size() < request.limits_size()) {
-        account.lacking.emplace(Lack::kRetention, "below feature level 5, the retention.bytes of " + topic.name +
-                                                      " may delete much that the source keeps. Upgrade the target");
-    }
     copy.mutable_reaches()->Resize(static_cast<int>(topic.partitions.size()), 0);
     if (context.is_dry_run) MR_CO_TRY_VOID(co_await foresee(topic, ask, expired_ms, copy));
 

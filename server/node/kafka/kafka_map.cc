@@ -12,8 +12,7 @@ kafka::topic_service::ClusterMap kafka_map(const cluster::ClusterState& state, s
                                            cluster::NodeId self) {
     kafka::topic_service::ClusterMap map{.id = std::move(cluster_id), .self = static_cast<std::int32_t>(self)};
     for (const auto& [id, member] : state.members) {
-        // A node that knows only level 5 runs groups and queues only beside its Kafka port.
-        if (member.kafka || (member.controller && member.data && member.report.level > 5))
+        if (member.kafka || (member.controller && member.data))
             map.nodes.push_back({static_cast<std::int32_t>(id), member.kafka.value_or(Endpoint{}), member.report.zone,
                                  cluster::controller_inside(member), member.data_inside,
                                  cluster::name_in_cluster(id, map.id), member.kafka_listeners});

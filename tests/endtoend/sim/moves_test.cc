@@ -9,6 +9,7 @@
 #include <tuple>
 
 #include "client/segment/segment_link.h"
+#include "common/cluster/levels.h"
 #include "common/telemetry/log.h"
 #include "proto/records/cluster.pb.h"
 #include "server/node/cluster_operator.h"

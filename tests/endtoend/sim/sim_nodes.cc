@@ -9,6 +9,7 @@
 
 #include "common/base/crc32c.h"
 #include "common/base/text.h"
+#include "common/cluster/levels.h"
 #include "common/cluster/records.h"
 #include "common/keyvalue/testing/fake_engine.h"
 #include "common/model/segment_name.h"

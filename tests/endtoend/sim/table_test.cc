@@ -11,10 +11,8 @@
 #include "client/table/batcher.h"
 #include "client/table/calls.h"
 #include "client/table/iterator.h"
-#include "common/cluster/settings.h"
 #include "common/runtime/at_once.h"
 #include "common/telemetry/log.h"
-#include "proto/records/cluster.pb.h"
 #include "segmentstore/tables/receipts.h"
 #include "segmentstore/tables/testing/key_history.h"
 #include "tests/endtoend/sim/reply_faults.h"
@@ -96,11 +94,10 @@ private:
 // A cluster with a table, a client behind the faults, and a healthy one that delivers the late requests.
 class TableWorld {
 public:
-    TableWorld(std::uint64_t seed, std::uint32_t level, int partitions) : world{seed} {
+    TableWorld(std::uint64_t seed, int partitions) : world{seed} {
         if (std::getenv("MILLRACE_SEED") == nullptr) log_line::set_level(log_line::Level::kError);
         for (const std::uint32_t node : {1, 2, 3}) nodes.start(node);
         MR_CHECK(world.run_until([this] { return nodes.at_rest(); }, 1min));
-        if (level != kNewestLevel) set_level(level);
         const client::Home home{runtime.executor, std::this_thread::get_id()};
         faulty.emplace(with_network(runtime, tap_), home, rpc_, nodes.controllers(), client::Timeouts{1min, 0s});
         healthy_.emplace(runtime, home, rpc_, nodes.controllers(), client::Timeouts{1min, 0s});
@@ -114,15 +111,6 @@ public:
         nodes.stop();
     }
 
-    void set_level(std::uint32_t level) {
-        const std::string path{cluster::kSettingsPath};
-        records::ClusterSettings settings;
-        MR_CHECK(settings.ParseFromString(world.run([&] { return nodes.zookeeper().get(path); })->value));
-        settings.set_version(level);
-        world.run([&] { return nodes.zookeeper().set(path, settings.SerializeAsString(), metadata::kAnyVersion); })
-            .value();
-        restart_all();
-    }
     void restart_all() {
         for (const std::uint32_t node : {1, 2, 3}) nodes.kill(node);
         for (const std::uint32_t node : {1, 2, 3}) nodes.start(node);
@@ -220,7 +208,7 @@ private:
 
 class TableChaos : public TableWorld {
 public:
-    TableChaos(std::uint64_t seed, std::uint32_t level) : TableWorld{seed, level, 2} {}
+    explicit TableChaos(std::uint64_t seed) : TableWorld{seed, 2} {}
 
     // Returns whether all keys are linearizable.
     bool run() {
@@ -320,13 +308,14 @@ protected:
 };
 
 TEST_P(TableUpdates, TakeEffectOnceAndHaveAKnownFate) {
-    TableChaos chaos{seed(), kNewestLevel};
+    TableChaos chaos{seed()};
     EXPECT_TRUE(chaos.run());
     EXPECT_EQ(chaos.unknown_fates, 0);
 }
 
-TEST_P(TableUpdates, TakeEffectAtMostOnceAtTheOldestLevel) {
-    TableChaos chaos{seed(), kOldestLevel};
+TEST_P(TableUpdates, TakeEffectAtMostOnceWithoutTickets) {
+    const sim::ScopedMutant like_pravega{"tables.no_tickets"};
+    TableChaos chaos{seed()};
     EXPECT_TRUE(chaos.run());
     EXPECT_EQ(chaos.requests[wire::FrameType::kChangeTable], 0);
 }
@@ -334,17 +323,16 @@ TEST_P(TableUpdates, TakeEffectAtMostOnceAtTheOldestLevel) {
 INSTANTIATE_TEST_SUITE_P(Seeds, TableUpdates, sim::seeds(3), sim::seed_name);
 
 TEST(TableMutants, EachBlindRepeatIsCaught) {
-    for (const auto& [mistake, level] :
-         {std::pair{"tables.ignore_receipts", kNewestLevel}, {"tables.repeat_blindly", kOldestLevel}}) {
+    for (const char* const mistake : {"tables.ignore_receipts", "tables.repeat_blindly"}) {
         const sim::ScopedMutant mutant{mistake};
         std::uint64_t seed = 1;
-        while (seed < 20 && TableChaos{seed, level}.run()) ++seed;
+        while (seed < 20 && TableChaos{seed}.run()) ++seed;
         EXPECT_LT(seed, 20u) << mistake;
     }
 }
 
 TEST(TableRequests, ALateCopyChangesNothingAfterARestartAnEvictionOrANewTable) {
-    TableWorld test{1, kNewestLevel, 1};
+    TableWorld test{1, 1};
     test.one(Kind::kPut, test.batch(1, "old")).value();
     test.holds_update = [&test] { return test.held.empty(); };
     EXPECT_EQ(test.one(Kind::kPut, test.batch(1, "late", TableVersion::absent())).error().code(),
@@ -382,7 +370,7 @@ TEST(TableRequests, ALateCopyChangesNothingAfterARestartAnEvictionOrANewTable) {
 
 TEST(TableRequests, WaitingCallsShareRequestsAndKeepTheirOwnResults) {
     constexpr int kRows = 1000;
-    TableWorld test{1, kNewestLevel, 2};
+    TableWorld test{1, 2};
     std::vector<client::table::Batch> puts;
     std::vector<client::table::Batch> keys;
     for (int key = 0; key < kRows; ++key) {
@@ -414,12 +402,9 @@ TEST(TableRequests, WaitingCallsShareRequestsAndKeepTheirOwnResults) {
     EXPECT_LE(test.requests[wire::FrameType::kReadTableKeys], 2 + 2 * 7);
 }
 
-TEST(TableRequests, AnOpenTableFollowsTheFeatureLevelAndRefusesAMalformedRequest) {
-    TableWorld test{1, kOldestLevel, 1};
+TEST(TableRequests, AStoreRefusesAMalformedOne) {
+    TableWorld test{1, 1};
     test.holds_update = [&test] { return test.held.empty(); };
-    EXPECT_EQ(test.one(Kind::kPut, test.batch(1, "a")).error().fate(), Fate::kUnknown);
-    test.set_level(kNewestLevel);
-    test.held.clear();
     EXPECT_TRUE(test.one(Kind::kPut, test.batch(1, "b")).ok());
     for (const std::vector<std::int32_t>& sizes : {std::vector<std::int32_t>{}, {2}, {1, 0}, {2, -1}}) {
         auto request = std::get<wire::ChangeTable>(test.held.at(0));
