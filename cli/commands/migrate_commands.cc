@@ -328,8 +328,6 @@ void add_recover_command(CLI::App& admin, CommandLine& line) {
     command->add_flag("--dry-run", tool->dry_run, "Only print the report; needs no ZooKeeper and changes nothing");
     command->add_flag("--verify", tool->verify,
                       "Read all objects, and report damaged ones; a dry run then exits with 1");
-    command->add_flag("--skip-offsets")
-        ->description("Has no effect; every recovery leaves a gap in the offsets of topics");
     command
         ->add_option(
             "--node-dir", tool->node_directories,
