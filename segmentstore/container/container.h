@@ -253,7 +253,7 @@ public:
     bool is_space_short() const { return is_space_short_; }
     // Describes why tiering is stalled: the last attempt failed, or the current one has made no progress for
     // TieringOptions::stuck_after. Empty if tiering is healthy.
-    std::string tiering_trouble() const { return mover_.trouble(); }
+    std::string tiering_trouble() const { return mover_.trouble(uncommitted_since()); }
     TieringStep tiering_step() const { return mover_.step(); }
 
     ContainerId id() const { return options_.id; }

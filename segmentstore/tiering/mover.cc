@@ -165,9 +165,9 @@ void Mover::set_space_short(bool is_short) {
     wake_.notify_all();
 }
 
-std::string Mover::trouble() const {
+std::string Mover::trouble(std::optional<MonotonicTime> log_waits_since) const {
     if (!trouble_.empty() || !progress_at_) return trouble_;
-    const auto since = parts_.clock.now() - *progress_at_;
+    const auto since = std::min(parts_.clock.now(), log_waits_since.value_or(MonotonicTime::max())) - *progress_at_;
     if (since < options_.stuck_after) return {};
     return "no answer for " + std::to_string(std::chrono::duration_cast<std::chrono::seconds>(since).count()) + " s";
 }

@@ -88,7 +88,8 @@ public:
 
     // Describes why tiering is stalled: the last attempt failed, or the current one makes no progress. Empty if
     // healthy.
-    std::string trouble() const;
+    // A step that waits for the log says nothing about the storage, so pass the time since which the log waits.
+    std::string trouble(std::optional<MonotonicTime> log_waits_since = {}) const;
     TieringStep step() const { return steps_.last(); }
     const std::optional<container::Anchor>& anchored() const { return snapshots_.anchored(); }
     std::uint64_t windows_moved() const { return windows_moved_; }
