@@ -2,6 +2,7 @@
 #include "common/runtime/reserve_file.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "common/runtime/aligned_buffer.h"
 
@@ -10,6 +11,7 @@ namespace millrace {
 namespace {
 
 constexpr std::uint64_t kPartOfDisk = 16;
+constexpr std::uint64_t kPartLeftFree = 64;
 // Smaller allocations are not worth the system calls.
 constexpr std::uint64_t kLeastTaken = 64 * 1024;
 
@@ -17,9 +19,16 @@ constexpr std::uint64_t whole_blocks(std::uint64_t bytes) { return bytes / kDire
 
 }  // namespace
 
-Task<void> ReserveFile::fit(std::uint64_t bytes) {
+Task<void> ReserveFile::fit(std::uint64_t bytes, std::uint64_t leave_free) {
     const Result<DiskSpace> space = co_await disk_.space(directory_);
     bytes_ = space ? std::min(bytes, whole_blocks(space->total / kPartOfDisk)) : bytes;
+    leave_free_ = space ? std::min(leave_free, space->total / kPartLeftFree) : leave_free;
+}
+
+Task<bool> ReserveFile::is_tight(std::uint64_t bytes) {
+    if (leave_free_ == 0) co_return false;
+    const Result<std::uint64_t> free = co_await disk_.free_bytes(directory_);
+    co_return free.ok() && *free < leave_free_ + bytes;
 }
 
 // An existing file counts only as far as its blocks are allocated: a copy of the directory may have made it sparse.
@@ -45,14 +54,16 @@ Task<std::unique_ptr<File>> ReserveFile::open(OpenMode mode) {
 }
 
 Task<void> ReserveFile::fill() {
+    const std::uint64_t freed = std::exchange(freed_, 0);
     if (whole()) co_return;
     const Permits::Permit turn = co_await turn_.take();
     if (whole()) co_return;
     const std::unique_ptr<File> file = co_await open(OpenMode::kCreate);
     const Result<DiskSpace> space = co_await disk_.space(directory_);
     if (!file || !space) co_return;
+    const std::uint64_t free = std::max(space->free - std::min(space->free, leave_free_), std::min(space->free, freed));
     // Not all free space may be allocatable. The next call tries again for the remainder.
-    std::uint64_t step = std::min(bytes_ - held_, whole_blocks(reserve_share(held_, most_, space->free)));
+    std::uint64_t step = std::min(bytes_ - held_, whole_blocks(reserve_share(held_, most_, free)));
     while (step > 0 && (step >= kLeastTaken || step == bytes_ - held_)) {
         const Result<void> taken = co_await file->allocate(held_ + step);
         if (taken) {

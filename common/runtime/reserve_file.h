@@ -31,7 +31,12 @@ public:
         : disk_{disk}, directory_{std::move(directory)}, path_{directory_ + "/" + std::string{name}}, bytes_{bytes} {}
 
     // Sets the full size to a 16th of the disk, at most `bytes`. Call it before the first fill().
-    Task<void> fit(std::uint64_t bytes);
+    // The reserve and its owner leave `leave_free` bytes, at most a 64th of the disk, to programs that have no reserve.
+    Task<void> fit(std::uint64_t bytes, std::uint64_t leave_free = 0);
+    // Whether a write of `bytes` would take from that space. The owner should then release them first.
+    Task<bool> is_tight(std::uint64_t bytes);
+    // The owner has just freed `bytes`. The next fill() may take them, however little is free.
+    void note_freed(std::uint64_t bytes) { freed_ += bytes; }
 
     // Grows the file towards its full size, as far as free space allows.
     Task<void> fill();
@@ -51,6 +56,8 @@ private:
     const std::string directory_;
     const std::string path_;
     std::uint64_t bytes_;
+    std::uint64_t leave_free_ = 0;
+    std::uint64_t freed_ = 0;
     bool known_ = false;  // whether the size left by an earlier process has been read
     std::uint64_t held_ = 0;
     std::uint64_t size_ = 0;  // the file's size as this process last saw or set it

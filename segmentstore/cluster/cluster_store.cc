@@ -19,6 +19,7 @@ Task<Result<void>> ClusterStore::start(ClusterStoreOptions options) {
     // A lower bound would cut every large window short.
     options.logs.all_bytes_max = std::max(options.logs.all_bytes_max, 8 * options.store.tiering_window_bytes);
     options.logs.loops = options.store.loops;
+    options.logs.lacks_room = [this] { return lacks_room_.load(); };
     options.logs.may_claim = [this](ContainerId log) { return may_claim(log); };
     options.logs.await_release = [this](ContainerId log) { return await_release(log); };
     options.logs.wants_truncation = [this](ContainerId log) { store_->shorten_log(log); };

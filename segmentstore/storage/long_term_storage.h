@@ -54,8 +54,12 @@ public:
     // server/os/storage_lock.h does this instead.
     virtual Task<Result<void>> claim_for_server(std::string /*data_directory*/, bool /*is_new*/) { co_return ok(); }
     // A server calls this once, before its first write. A storage that can run out of space reserves `reserve` bytes
-    // for objects that free space, and makes ordinary objects leave `keep_free` bytes free.
-    virtual Task<void> keep_space(std::uint64_t /*reserve*/, std::uint64_t /*keep_free*/) { co_return; }
+    // for objects that free space, and makes ordinary objects leave `keep_free` bytes free. The others leave
+    // `leave_free` bytes; see ReserveFile::fit().
+    virtual Task<void> keep_space(std::uint64_t /*reserve*/, std::uint64_t /*keep_free*/,
+                                  std::uint64_t /*leave_free*/ = 0) {
+        co_return;
+    }
     // For a shutdown: calls that still wait for another machine after `grace` fail with kClosed, and so do later ones.
     virtual void give_up_after(std::chrono::nanoseconds /*grace*/) {}
 

@@ -76,8 +76,9 @@ void SegmentStoreImpl::keep_house() {
 Task<void> SegmentStoreImpl::watch_space() {
     do {
         co_await storage_->check_free_space();
-        const bool is_short =
-            storage_->is_short_of_space() || (journal_ != nullptr && !journal_->lack_of_space().empty());
+        const bool is_short = storage_->is_short_of_space() ||
+                              (journal_ != nullptr && !journal_->lack_of_space().empty()) ||
+                              (options_.logs_lack_room && options_.logs_lack_room());
         if (journal_ != nullptr) journal_room_.refresh(*journal_);
         for (std::size_t loop = 0; loop < commons_.container_loops; ++loop) {
             tell(loop, [this, is_short](Shard& shard) {

@@ -73,8 +73,10 @@ std::vector<BookieId> ClusterBookies::writable() const {
     std::vector<BookieId> retiring;
     for (const auto& [bookie, known] : built_in_) {
         const bool is_near = !known.gone_since || clock_.now() - *known.gone_since < kGrace;
-        if (known.report.state == BookieState::kWritable && is_near && !is_just_evicted(known))
-            writable.push_back(bookie);
+        // While writers wait, the logs get only entries that make room, and a full bookie takes those.
+        const bool takes_entries = known.report.state == BookieState::kWritable ||
+                                   (known.report.state == BookieState::kReadOnly && lack_room_);
+        if (takes_entries && is_near && !is_just_evicted(known)) writable.push_back(bookie);
         if (known.report.state == BookieState::kRetiring && !known.gone_since) retiring.push_back(bookie);
     }
     // A retiring bookie is better than a log that stalls.

@@ -55,8 +55,8 @@ public:
                                                                       ledger::LaneSite site) override;
     Task<void> close() override { return listed_->close(); }
 
-    // Whether too few bookies have free space to form a quorum. Writers must then wait, because a log can only be
-    // truncated after one more entry.
+    // Whether too few bookies have free space to form a quorum. Writers must then wait, and the logs use the
+    // bookies' reserves.
     bool lack_room() const { return lack_room_; }
     // Whether `copies` bookies remain without a drained node's bookie. The lowest drained id retires first.
     bool can_spare(cluster::NodeId drained) const;

@@ -217,7 +217,11 @@ std::function<std::string()> NodeBookie::sweep() {
 
 std::string NodeBookie::trouble() const {
     if (!address_) return start_error_;
-    if (lacks_room()) return "too many bookies are nearly full; writers wait until logs have been truncated";
+    if (lacks_room()) {
+        return "too many bookies are nearly full, so writers wait. If long-term storage and ZooKeeper answer, free "
+               "some "
+               "space: 'millrace stream truncate' and 'millrace stream delete' still work";
+    }
     for (const auto& [node, member] : view_.state().members) {
         if (node == node_ || !member.report.bookie || member.report.bookie->address != *address_) continue;
         return "node " + std::to_string(node) + " advertises the same address for its bookie, " +

@@ -54,8 +54,10 @@ struct BookieOptions {
     std::uint64_t quota_bytes = 0;
     // New files leave this much of the file system free, or an 8th of it if that is less.
     std::uint64_t keep_free_bytes = log::JournalOptions::kKeepFreeBytes.initial;
-    // Space on top of the quota that keeps fences and removals working on a full disk; a 16th of the disk at most.
+    // Space on top of the quota for takeovers and for entries that make room; a 16th of the disk at most.
     std::uint64_t reserve_bytes = 32ull * 1024 * 1024;
+    // See ReserveFile::fit().
+    std::uint64_t leave_free_bytes = 0;
     // Memory for the requests and responses of all connections to the port.
     std::size_t memory_bytes = 64ull * 1024 * 1024;
     // Under a steady trickle of entries, each may wait this long to share a sync with later ones. 0: none waits.
@@ -98,7 +100,7 @@ struct HeldLedger {
 struct BookieStatus {
     std::uint64_t used_bytes = 0;  // in journal files that hold data
     std::uint64_t free_bytes = 0;  // left for entries, under the quota and on the disk; up to a second old
-    bool nearly_full = false;      // less than a fifth of used_bytes + free_bytes is free
+    bool nearly_full = false;      // less than a fifth of used_bytes + free_bytes is free, or less than a file
     bool full = false;             // the bookie refuses ordinary adds for lack of space
     std::string lack_of_space;     // why it is full, as a sentence
     // Most syncs of the last 10 s took more than 250 ms, or the present one has taken more than a second.
@@ -143,7 +145,8 @@ public:
     virtual std::string erasure_obstacle() const = 0;
 
     virtual BookieStatus status() const = 0;
-    // While set, the bookie refuses all ordinary adds. A bookie that is merely full still takes the two header entries.
+    // While set, the bookie refuses all ordinary adds. A bookie that is merely full still takes the two header entries,
+    // and those that make room.
     virtual void set_read_only(bool read_only) = 0;
 
     virtual const InstanceId& instance() const = 0;

@@ -349,7 +349,8 @@ void BookiePort::answer(const PeerPtr& peer, bookkeeper::Request request, Grant 
             MR_LOG_WARN("bookie refused a damaged entry", {"error", entry.error()});
             return respond(Found{Status::kBadRequest});
         }
-        const auto kind = request.recovery ? LedgerStore::Add::kRecovery : LedgerStore::Add::kOrdinary;
+        auto kind = request.high_priority ? LedgerStore::Add::kMakesRoom : LedgerStore::Add::kOrdinary;
+        if (request.recovery) kind = LedgerStore::Add::kRecovery;
         peer->loop.store.add(request.ledger, request.entry, {std::move(request.body)}, kind, std::move(respond));
     } else if (request.operation == Operation::kReadEntry) {
         const auto fence = request.fence ? ledger::Fence::kYes : ledger::Fence::kNo;

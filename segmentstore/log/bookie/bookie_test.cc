@@ -185,6 +185,19 @@ TEST_F(BookieTest, AFullDiskSurvivesARestartAndRecoversByItself) {
     EXPECT_EQ(add(2, refused, kLarge), "ok");
 }
 
+TEST_F(BookieTest, AFullDiskTakesEntriesThatMakeRoomAndKeepsSomeForSmallOnes) {
+    create(1);
+    node.disk().fill_up();
+    std::int64_t entry = fill_until_refused(2);
+    ASSERT_EQ(add(2, entry, kLarge, Purpose::kMakesRoom), "ok");
+    while (entry < 1000 && add(2, entry, kLarge, Purpose::kMakesRoom) == "ok") ++entry;
+    EXPECT_EQ(add(2, entry, kLarge, Purpose::kMakesRoom), "no space");
+    EXPECT_EQ(add(2, entry, "small"), "no space");
+    EXPECT_EQ(add(2, entry, "small", Purpose::kMakesRoom), "ok");
+    EXPECT_EQ(fence(2), "small");
+    EXPECT_EQ(add(2, entry + 1, "small", Purpose::kMakesRoom), name_of(ErrorCode::kFenced));
+}
+
 TEST_F(BookieTest, LimitsTheNumberOfLedgers) {
     std::int64_t ledger = 0;
     while (ledger < 2000 && add(ledger, 0, header()) == "ok") ++ledger;

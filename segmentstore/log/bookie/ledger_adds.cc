@@ -59,7 +59,7 @@ void LedgerStore::add(LedgerId id, EntryId entry, std::vector<Bytes> encoded, Ad
     }
     const auto header = entry == ledger::kHeaderEntry ? header_in(encoded) : std::nullopt;
     // If two names lead to this bookie, its one copy must not count as two.
-    if (header && header->member != options_.id && kind == Add::kOrdinary)
+    if (header && header->member != options_.id && kind != Add::kRecovery)
         return answer(
             refuse(Status::kUnauthorized, id, "the header is for bookie " + header->member + ", not " + options_.id));
     LedgerPtr ledger = find(id);
@@ -78,12 +78,12 @@ void LedgerStore::add(LedgerId id, EntryId entry, std::vector<Bytes> encoded, Ad
         if (const Place* place = ledger->place_of(entry)) return answer(compare(*ledger, *place, encoded, kind));
     }
     // An owner frees space by moving to a new ledger and removing the old one, so a full bookie still takes headers.
-    const bool urgent = kind == Add::kRecovery || (entry < ledger::kFirstEntry && bytes <= log::kBlockBytes);
+    const bool urgent = kind != Add::kOrdinary || (entry < ledger::kFirstEntry && bytes <= log::kBlockBytes);
     if (!urgent && is_full()) {
         metrics_.refused_adds.add();
         return answer(Status::kReadOnly);
     }
-    Result<LedgerPtr> found = find_or_create(id, kind == Add::kOrdinary);
+    Result<LedgerPtr> found = find_or_create(id, kind != Add::kRecovery);
     if (!found) return answer(refuse(Status::kReadOnly, id, found.error().detail()));
     ledger = std::move(*found);
     if (header && !ledger->state.owner) {

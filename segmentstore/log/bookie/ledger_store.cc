@@ -51,6 +51,7 @@ LedgerStore::LedgerStore(Runtime runtime, BookieOptions options) : runtime_{runt
     journal.total_bytes_max = options_.quota_bytes;
     journal.keep_free_bytes = options_.keep_free_bytes;
     journal.reserve_bytes = options_.reserve_bytes;
+    journal.leave_free_bytes = options_.leave_free_bytes;
     journal.erase_every = options_.erase_every;
     journal.on_over_limit = [this](ContainerId lane) { pinning_lanes_.insert(lane.number()); };
     ledgers_max_ = std::min<std::size_t>(

@@ -46,7 +46,8 @@ public:
     Task<Result<void>> open();
     Task<void> close();
 
-    enum class Add : std::uint8_t { kOrdinary, kRecovery };
+    // The last two may use the reserve. Only kRecovery ignores a fence.
+    enum class Add : std::uint8_t { kOrdinary, kMakesRoom, kRecovery };
     // The first piece of `encoded` holds at least the entry's header. The caller has checked the digest.
     // `done` runs later, never inside this call.
     using Added = UniqueFunction<void(Status)>;
@@ -209,6 +210,7 @@ private:
     std::string failure_;
 
     std::uint64_t disk_room_ = 0;  // the disk space available for new files
+    std::uint64_t disk_bytes_ = 0;
     struct Syncs {
         std::int64_t period = 0;
         std::uint64_t all = 0;

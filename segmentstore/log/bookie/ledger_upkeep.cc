@@ -17,8 +17,13 @@ namespace {
 using namespace std::chrono_literals;
 
 constexpr auto kSpaceCheckEvery = 1s;
-// Headers, recovery adds and compaction leave this much of the reserve to fences and removals.
+// Entries and compaction leave this much of the reserve to fences and removals.
 constexpr std::uint64_t kReserveFloor = 1024 * 1024;
+// Large ones leave more, because the entries of truncations and deletions are small.
+constexpr std::uint64_t kLargeEntryBytes = 64 * 1024;
+constexpr std::uint64_t kReserveFloorOfLarge = 4 * kReserveFloor;
+// A bookie with room for less than one file is nearly full. On a small disk, this part of it counts instead.
+constexpr std::uint64_t kLeastFreePart = 32;
 
 constexpr auto kSlowSync = 250ms;
 constexpr auto kStuckSync = 1s;
@@ -64,6 +69,7 @@ Task<void> LedgerStore::watch_space() {
 Task<void> LedgerStore::check_disk() {
     const Result<DiskSpace> disk = co_await runtime_.disk.space(options_.directory);
     if (disk) disk_room_ = disk->free - std::min({disk->free, options_.keep_free_bytes, disk->total / 8});
+    if (disk) disk_bytes_ = disk->total;
     journal_->prepare_next_file();
     pinning_lanes_.clear();
     journal_->ask_for_truncation();
@@ -81,7 +87,8 @@ bool LedgerStore::is_full() const {
 }
 
 bool LedgerStore::reserve_takes(std::uint64_t bytes) const {
-    return journal_->reserve_in_hand() >= std::min(kReserveFloor, options_.reserve_bytes / 2) + bytes;
+    const std::uint64_t floor = bytes > kLargeEntryBytes ? kReserveFloorOfLarge : kReserveFloor;
+    return journal_->reserve_in_hand() >= std::min(floor, options_.reserve_bytes / 2) + bytes;
 }
 
 BookieStatus LedgerStore::status() const {
@@ -93,7 +100,8 @@ BookieStatus LedgerStore::status() const {
     } else {
         status.free_bytes = std::min(journal_->room(), journal_->room_in_hand() + journal_->spare_bytes() + disk_room_);
     }
-    status.nearly_full = status.free_bytes < (status.used_bytes + status.free_bytes) / 5;
+    const std::uint64_t least_free = std::min(journal_->file_bytes(), disk_bytes_ / kLeastFreePart);
+    status.nearly_full = status.free_bytes < std::max(least_free, (status.used_bytes + status.free_bytes) / 5);
     status.slow = is_slow();
     status.stall = journal_->stall();
     status.slow_syncs = slow_syncs_;
@@ -182,8 +190,10 @@ std::vector<LedgerStore::LedgerPtr> LedgerStore::worth_moving(const log::SealedF
     file.use.holders(
         [this](std::uint32_t lane) { return journal_->slots().at(ContainerId{lane})->entries.first().number(); },
         lanes);
-    const std::uint64_t budget =
-        live_part == kAnyLivePart ? UINT64_MAX : std::max(file.disk_bytes / live_part, kAlwaysWorthMoving);
+    // A move that stops halfway frees nothing, and would leave the logs without a reserve.
+    std::uint64_t budget = status().free_bytes + journal_->reserve_in_hand() / 2;
+    if (live_part != kAnyLivePart) budget = std::min(budget, file.disk_bytes / live_part);
+    budget = std::max(budget, kAlwaysWorthMoving);
     std::uint64_t cost = 0;
     std::vector<LedgerPtr> holders;
     for (const std::uint32_t lane : lanes) {

@@ -19,13 +19,14 @@ public:
     bool is_open() const override { return !over_ && !store_.stopped(); }
     void close() override { end("it was closed"); }
 
-    void begin_add(LedgerId id, EntryId entry, std::vector<Bytes> encoded, Added done) override {
+    void begin_add(LedgerId id, EntryId entry, std::vector<Bytes> encoded, Purpose purpose, Added done) override {
         Done answer = watched([this, id, entry, done = std::move(done)](std::optional<Found> found) mutable {
             if (!found) return done(over().with_unknown_fate());
             if (found->status == Status::kOk) return done(ok());
             done(ledger::refusal(bookie_, {bookkeeper::Operation::kAddEntry, 0, found->status, id, entry, {}}));
         });
-        if (answer) store_.add(id, entry, std::move(encoded), LedgerStore::Add::kOrdinary, std::move(answer));
+        const auto kind = purpose == Purpose::kMakesRoom ? LedgerStore::Add::kMakesRoom : LedgerStore::Add::kOrdinary;
+        if (answer) store_.add(id, entry, std::move(encoded), kind, std::move(answer));
     }
 
     Task<Result<ledger::Entry>> read(LedgerId id, EntryId entry, ledger::Fence fence) override {

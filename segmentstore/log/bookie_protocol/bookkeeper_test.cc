@@ -79,7 +79,7 @@ TEST(Messages, AddHasBookKeepersBytes) {
 
 TEST(Messages, ReturnAsTheyWere) {
     const Bytes body = Bytes::copy_of("entry");
-    Request add{Operation::kAddEntry, 300, LedgerId{1}, EntryId{2}, master_key("x"), false, true, body};
+    Request add{Operation::kAddEntry, 300, LedgerId{1}, EntryId{2}, master_key("x"), false, true, body, true};
     EXPECT_EQ(*decode_request(frame(encode_head(add, body.size()), body)), add);
     Request read{Operation::kReadEntry, 1ull << 63, LedgerId{1ll << 62}, kNoEntry, master_key("x"), true, false, {}};
     EXPECT_EQ(*decode_request(frame(encode_head(read), {})), read);

@@ -17,7 +17,7 @@ constexpr std::int64_t kProtocolVersion = 3;
 // Fields of Request and Response.
 constexpr std::uint32_t kHeaderField = 1, kStatusField = 2, kReadField = 100, kAddField = 101;
 // Fields of the header.
-constexpr std::uint32_t kVersionField = 1, kOperationField = 2, kTransactionField = 3;
+constexpr std::uint32_t kVersionField = 1, kOperationField = 2, kTransactionField = 3, kPriorityField = 4;
 // Fields of read and add requests.
 constexpr std::uint32_t kRequestLedger = 1, kRequestEntry = 2, kRequestKey = 3, kRequestBody = 4, kRequestFlag = 100;
 constexpr std::int64_t kFenceFlag = 1, kRecoveryFlag = 1;
@@ -26,6 +26,7 @@ constexpr std::uint32_t kResponseStatus = 1, kResponseLedger = 2, kResponseEntry
 
 struct Envelope {
     std::int64_t version = 0;
+    bool high_priority = false;
     Operation operation{};
     std::uint64_t transaction = 0;
 };
@@ -39,12 +40,13 @@ ByteBuffer fields_buffer() {
     return buffer;
 }
 
-ByteBuffer header(Operation operation, std::uint64_t transaction) {
+ByteBuffer header(Operation operation, std::uint64_t transaction, bool high_priority = false) {
     ByteBuffer bytes = fields_buffer();
     FieldWriter out{bytes};
     out.number(kVersionField, kProtocolVersion);
     out.number(kOperationField, static_cast<std::int64_t>(operation));
     out.number(kTransactionField, static_cast<std::int64_t>(transaction));
+    if (high_priority) out.number(kPriorityField, 1);
     return bytes;
 }
 
@@ -54,6 +56,7 @@ bool read_header(ByteView bytes, Envelope& envelope) {
         if (in.field() == kVersionField) envelope.version = in.number();
         if (in.field() == kOperationField) envelope.operation = static_cast<Operation>(in.number());
         if (in.field() == kTransactionField) envelope.transaction = static_cast<std::uint64_t>(in.number());
+        if (in.field() == kPriorityField) envelope.high_priority = in.number() > 0;
     }
     return !in.failed() && envelope.version == kProtocolVersion;
 }
@@ -127,7 +130,7 @@ std::string to_string(Status status) {
 
 ByteBuffer encode_head(const Request& message, std::size_t body_bytes) {
     ByteBuffer outer = fields_buffer();
-    FieldWriter{outer}.bytes(kHeaderField, header(message.operation, message.transaction));
+    FieldWriter{outer}.bytes(kHeaderField, header(message.operation, message.transaction, message.high_priority));
 
     ByteBuffer inner = fields_buffer();
     FieldWriter out{inner};
@@ -177,6 +180,7 @@ Result<Request> decode_request(const Bytes& frame) {
     message.transaction = envelope.transaction;
     if (!is_known(message.operation)) return message;
 
+    message.high_priority = envelope.high_priority;
     const bool adds = message.operation == Operation::kAddEntry;
     bool has_ledger = false, has_entry = false;
     FieldReader fields{adds ? add : read};

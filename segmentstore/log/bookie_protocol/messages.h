@@ -47,6 +47,7 @@ struct Request {
     bool fence = false;                   // reads only: refuse ordinary adds from now on
     bool recovery = false;                // adds only: accept the entry despite a fence
     Bytes body;                           // adds only: the entry
+    bool high_priority = false;           // a full bookie should still accept the add
     bool operator==(const Request&) const = default;
 };
 

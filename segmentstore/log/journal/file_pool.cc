@@ -41,7 +41,7 @@ Task<Result<void>> FilePool::open(const StoreUuid& store, std::uint64_t next_fil
     total_bytes_ = total_bytes;
     MR_CO_TRY(const DiskSpace disk, co_await runtime_.disk.space(options_.directory));
     keep_free_bytes_ = std::min(options_.keep_free_bytes, disk.total / 8);
-    if (options_.reserve_bytes > 0) co_await reserve_.fit(options_.reserve_bytes);
+    if (options_.reserve_bytes > 0) co_await reserve_.fit(options_.reserve_bytes, options_.leave_free_bytes);
     co_await reserve_.fill();
     co_return ok();
 }
@@ -66,9 +66,11 @@ Task<Result<FilePool::NewFile>> FilePool::make_first(std::uint64_t least_bytes, 
     NewFile next;
     FillPace pace;
     std::uint64_t file_bytes = std::max(least_bytes, std::min(options_.file_bytes, kFirstFileBytes));
+    bool is_tight = co_await reserve_.is_tight(file_bytes);
     for (;;) {
         next.header = new_header(file_bytes, previous_seq);
-        auto made = co_await make(next.header, pace);
+        Result<std::unique_ptr<File>> made = Error{ErrorCode::kNoSpace, "the disk is nearly full"};
+        if (!is_tight) made = co_await make(next.header, pace);
         if (made) {
             next.file = std::move(*made);
             break;
@@ -80,11 +82,15 @@ Task<Result<FilePool::NewFile>> FilePool::make_first(std::uint64_t least_bytes, 
         for (const std::string& name : std::exchange(unused, {})) {
             MR_CO_TRY_VOID(co_await runtime_.disk.remove(options_.directory + "/" + name));
         }
-        if (any_unused) continue;
+        if (any_unused) {
+            is_tight = co_await reserve_.is_tight(file_bytes);
+            continue;
+        }
         const std::uint64_t smaller = std::max(least_bytes, std::min(file_bytes, align_down(reserve_.held() / 2)));
         const std::uint64_t before = std::exchange(file_bytes, smaller);
         const bool given = co_await reserve_.give(file_bytes);
-        if (!given && file_bytes == before) co_return std::move(made).error();
+        if (!given && file_bytes == before && !is_tight) co_return std::move(made).error();
+        is_tight = false;
         next.of_reserve = next.of_reserve || given;
     }
     total_bytes_ += next.header.file_bytes;
@@ -331,7 +337,7 @@ Task<void> FilePool::remove(std::string name, std::uint64_t bytes) {
     // If this fails, the next start removes the file, because it is no longer listed.
     const Result<void> removed = co_await runtime_.disk.remove(options_.directory + "/" + name);
     if (removed || removed.error().is(ErrorCode::kNotFound)) {
-        total_bytes_ -= bytes;
+        shrunk(bytes);
         co_await reserve_.fill();
         (void)co_await check_disk();
         has_space_again();

@@ -70,7 +70,10 @@ public:
     // Recycles or removes a retired file.
     void give_back(SealedFile file);
     // Records that a file was shortened by `bytes`.
-    void shrunk(std::uint64_t bytes) { total_bytes_ -= bytes; }
+    void shrunk(std::uint64_t bytes) {
+        total_bytes_ -= bytes;
+        reserve_.note_freed(bytes);
+    }
 
     std::size_t ready() const { return ready_.size(); }
     // The capacity of the ready files.

@@ -57,6 +57,8 @@ struct JournalOptions {
     // The size of a disk reserve, capped at 1/16 of the disk; 0 disables it. When the disk or total_bytes_max is
     // exhausted, the journal uses the reserve to create small files for records that free space.
     std::uint64_t reserve_bytes = 0;
+    // See ReserveFile::fit().
+    std::uint64_t leave_free_bytes = 0;
     // When the full files exceed this size, the journal calls on_over_limit for each log that pins the oldest file. It
     // does so each time a file fills up. 0 means half of total_bytes_max, or 2 GiB. While the disk has no room for
     // another file, it calls on_over_limit for every log that pins any file. The log's owner should then truncate the

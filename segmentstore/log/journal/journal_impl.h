@@ -88,6 +88,7 @@ public:
     // Queues a record that raises the log's epoch. A log's first record must be one.
     Result<PendingPtr> promise(LogSlot& slot);
     std::size_t entry_bytes_max() const { return entry_bytes_max_; }
+    std::uint64_t file_bytes() const { return options_.file_bytes; }
     const std::vector<SealedFile>& sealed_files() const { return sealed_; }
     std::uint64_t used_bytes() const;
     // The journal reuses or removes these files before it runs out of space.

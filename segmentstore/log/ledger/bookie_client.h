@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "common/base/bytes.h"
+#include "common/base/purpose.h"
 #include "common/base/result.h"
 #include "common/runtime/deadline.h"
 #include "common/runtime/gate.h"
@@ -47,13 +48,16 @@ public:
 
     // Calls `done` when the bookie has the entry on disk, and never inside this call or close(). `encoded` is shared
     // until then. Calls overlap. Every entry goes to three bookies, so a coroutine for each would be a large cost.
+    // A full bookie takes an entry that makes room from its reserve.
     // Errors: kFenced [not applied], kNoSpace (the bookie takes no new entries) [not applied], kPermissionDenied
     // (another cluster's ledger), kIo [unknown], kUnavailable [unknown; the connection is over].
     using Added = UniqueFunction<void(Result<void>)>;
-    virtual void begin_add(LedgerId ledger, EntryId entry, std::vector<Bytes> encoded, Added done) = 0;
-    Task<Result<void>> add(LedgerId ledger, EntryId entry, std::vector<Bytes> encoded) {
+    virtual void begin_add(LedgerId ledger, EntryId entry, std::vector<Bytes> encoded, Purpose purpose, Added done) = 0;
+    Task<Result<void>> add(LedgerId ledger, EntryId entry, std::vector<Bytes> encoded,
+                           Purpose purpose = Purpose::kOrdinary) {
         OneShot<Result<void>> added;
-        begin_add(ledger, entry, std::move(encoded), [&added](Result<void> result) { added.set(std::move(result)); });
+        begin_add(ledger, entry, std::move(encoded), purpose,
+                  [&added](Result<void> result) { added.set(std::move(result)); });
         co_return co_await added.wait();
     }
 

@@ -55,7 +55,7 @@ public:
     const BookieId& bookie() const override { return bookie_; }
     bool is_open() const override { return !over_; }
 
-    void begin_add(LedgerId ledger, EntryId entry, std::vector<Bytes> encoded, Added done) override;
+    void begin_add(LedgerId ledger, EntryId entry, std::vector<Bytes> encoded, Purpose purpose, Added done) override;
     Task<Result<Entry>> read(LedgerId ledger, EntryId entry, Fence fence) override;
     void close() override { end("it was closed"); }
 
@@ -114,12 +114,14 @@ private:
     std::size_t end_ = 0;
 };
 
-void StreamConnection::begin_add(LedgerId ledger, EntryId entry, std::vector<Bytes> encoded, Added done) {
+void StreamConnection::begin_add(LedgerId ledger, EntryId entry, std::vector<Bytes> encoded, Purpose purpose,
+                                 Added done) {
     Request request;
     request.operation = Operation::kAddEntry;
     request.ledger = ledger;
     request.entry = entry;
     request.master_key = key_;
+    request.high_priority = purpose == Purpose::kMakesRoom;
     begin({std::move(request), std::move(encoded), [this, done = std::move(done)](Result<Response> response) mutable {
                if (!response) return done(std::move(response).error().with_unknown_fate());
                done(response->status == Status::kOk ? ok() : refusal(bookie_, *response));

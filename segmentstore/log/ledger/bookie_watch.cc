@@ -61,7 +61,7 @@ Task<Result<ConnectionPtr>> BookieWatch::connect(BookieId bookie) {
 }
 
 void BookieWatch::begin_add(const ConnectionPtr& connection, LedgerId ledger, EntryId entry, std::vector<Bytes> encoded,
-                            BookieConnection::Added done) {
+                            Purpose purpose, BookieConnection::Added done) {
     Result<Gate::Pass> pass = gate_.enter();
     if (!pass) return;
     auto answered = [pass = std::move(*pass), connection = connection, call = Call{*this, connection},
@@ -70,7 +70,7 @@ void BookieWatch::begin_add(const ConnectionPtr& connection, LedgerId ledger, En
         if (!added && added.error().is(ErrorCode::kPermissionDenied)) connection->close();
         done(std::move(added));
     };
-    connection->begin_add(ledger, entry, std::move(encoded), std::move(answered));
+    connection->begin_add(ledger, entry, std::move(encoded), purpose, std::move(answered));
 }
 
 Task<Result<Entry>> BookieWatch::read(ConnectionPtr connection, LedgerId ledger, EntryId entry, Fence fence) {

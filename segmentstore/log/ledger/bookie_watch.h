@@ -48,7 +48,7 @@ public:
     // Like the connection's methods. A call may outlive its caller, but not this object.
     // Once close() has begun, an add is not sent and gets no answer.
     void begin_add(const ConnectionPtr& connection, LedgerId ledger, EntryId entry, std::vector<Bytes> encoded,
-                   BookieConnection::Added done);
+                   Purpose purpose, BookieConnection::Added done);
     Task<Result<Entry>> read(ConnectionPtr connection, LedgerId ledger, EntryId entry, Fence fence);
     // kTimedOut: no answer within kAnswerTime.
     Task<Result<Entry>> read_soon(ConnectionPtr connection, LedgerId ledger, EntryId entry);

@@ -16,6 +16,8 @@ namespace {
 constexpr std::size_t kProofBytesMax = 16 * 1024;
 // The polling interval for conditions without a signal, such as how long a member has been unreachable.
 constexpr std::chrono::milliseconds kLook{100};
+// A container with a backlog sends its next entry as soon as one is committed, so this pause shows that it has none.
+constexpr std::chrono::milliseconds kDrainedAfter{20};
 
 }  // namespace
 
@@ -38,10 +40,19 @@ Task<Result<log::Index>> LedgerAppender::append(std::vector<Bytes> body) {
         co_return Error{ErrorCode::kTooLarge,
                         "an entry of " + std::to_string(append->bytes) + " B; 1 B to 1 MiB are possible"};
     append->body = std::move(body);
+    append->purpose = purpose_of_next_entry();
     if (sent_.empty()) busy_since_ = context_.runtime.clock.now();
     waiting_.push_back(append);
     send_waiting();
     co_return co_await append->done.wait();
+}
+
+// While the bookies lack room, the container admits only operations that free space. The events that it had admitted
+// before could be more than a bookie's reserve, so they must not use it.
+Purpose LedgerAppender::purpose_of_next_entry() {
+    makes_room_ = context_.options.lacks_room() &&
+                  (makes_room_ || (sent_.empty() && committed_at() + kDrainedAfter <= context_.runtime.clock.now()));
+    return makes_room_ ? Purpose::kMakesRoom : Purpose::kOrdinary;
 }
 
 void LedgerAppender::send_waiting() {
@@ -51,9 +62,9 @@ void LedgerAppender::send_waiting() {
         sent_.push_back(std::move(waiting_.front()));
         waiting_.pop_front();
         if (switching_) {
-            next_ledger_->add(sent_.back()->body, kMarkEntry);
+            next_ledger_->add(sent_.back()->body, kMarkEntry, sent_.back()->purpose);
         } else {
-            const EntryId entry = current_->add(sent_.back()->body, last_counted());
+            const EntryId entry = current_->add(sent_.back()->body, last_counted(), sent_.back()->purpose);
             MR_CHECK(entry == entry_of(index));
         }
     }
@@ -165,7 +176,8 @@ Task<bool> LedgerAppender::copy_forward(std::vector<Entry> entries) {
     const WriterPtr writer = next_ledger_;
     Clock& clock = context_.runtime.clock;
     EntryId last = kMarkEntry;
-    for (Entry& entry : entries) last = writer->add(std::move(entry.payload), kMarkEntry);
+    const Purpose purpose = purpose_of_next_entry();
+    for (Entry& entry : entries) last = writer->add(std::move(entry.payload), kMarkEntry, purpose);
     const std::size_t spare = writer->run().members.size() - writer->run().ack_quorum;
     const auto all_confirmed = [&] {
         for (EntryId entry = kFirstEntry; entry <= last; entry = millrace::next(entry))
@@ -187,7 +199,7 @@ LedgerAppender::End LedgerAppender::pause(bool moves_on) {
     switching_ = true;
     ++switches_;
     if (moves_on)
-        for (const AppendPtr& append : sent_) next_ledger_->add(append->body, kMarkEntry);
+        for (const AppendPtr& append : sent_) next_ledger_->add(append->body, kMarkEntry, append->purpose);
     return {last_counted(), counted_bytes_, next()};
 }
 
@@ -208,7 +220,8 @@ void LedgerAppender::make_current(log::Index first, const std::vector<Entry>& co
 void LedgerAppender::stay() {
     std::exchange(next_ledger_, nullptr)->stop();
     for (std::size_t i = 0; i < sent_.size(); ++i)
-        if (entry_of(log::Index{next_ + i}) >= current_->next()) current_->add(sent_[i]->body, last_counted());
+        if (entry_of(log::Index{next_ + i}) >= current_->next())
+            current_->add(sent_[i]->body, last_counted(), sent_[i]->purpose);
     switching_ = false;
     count_entries();
 }
@@ -217,7 +230,8 @@ LedgerAppender::Condition LedgerAppender::condition() const {
     if (!current_) return {};
     return {.gone = current_->gone(context_.options.member_timeout),
             .lacks_member = !current_->gone({}).empty(),
-            .is_large = counted_bytes_ >= context_.options.ledger_bytes_max};
+            .is_large = counted_bytes_ >= context_.options.ledger_bytes_max,
+            .is_refused = !sent_.empty() && current_->is_full()};
 }
 
 void LedgerAppender::look() {

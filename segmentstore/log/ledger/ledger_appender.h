@@ -48,6 +48,7 @@ public:
         std::vector<BookieId> gone{};  // for longer than `member_timeout`
         bool lacks_member = false;     // for however short a time
         bool is_large = false;
+        bool is_refused = false;  // entries wait, and no quorum has space for them
         bool operator==(const Condition&) const = default;
     };
     // Where the committed entries of the current ledger end.
@@ -80,7 +81,7 @@ public:
     void look();
     // Refuses new entries, and waits for the others until `latest`.
     Task<void> drain(MonotonicTime latest);
-    // Fails all running calls with this error. Call it once.
+    // Fails all running calls with this error.
     void fail(Error error);
     // REQUIRES: fail().
     Task<void> close();
@@ -96,6 +97,7 @@ private:
     struct Append {
         std::vector<Bytes> body;
         std::size_t bytes = 0;
+        Purpose purpose = Purpose::kOrdinary;
         OneShot<Result<log::Index>> done;
     };
     using AppendPtr = std::shared_ptr<Append>;
@@ -105,6 +107,7 @@ private:
     Error closed_error() const { return closed_log(id_, failure_); }
     EntryId entry_of(log::Index index) const;
     EntryId last_counted() const { return EntryId{entry_of(next()).number() - 1}; }
+    Purpose purpose_of_next_entry();
     void send_waiting();
     void count_entries();
     // Entries from index `sent_before` on were sent after the proof was requested.
@@ -128,6 +131,7 @@ private:
     std::atomic<bool> is_busy_{false};  // sent_ is not empty
     std::atomic<MonotonicTime> busy_since_{};
 
+    bool makes_room_ = false;  // the bookies lack room, and the container has no earlier events left
     bool closing_ = false;
     std::optional<Error> failure_;
     Signal changed_;

@@ -120,6 +120,8 @@ private:
     void consider_roll();
     Task<void> roll_loop();
     Task<Result<void>> roll();
+    // Fails the entries that wait, so that the container opens the log again. False: ZooKeeper does not answer.
+    Task<bool> drop_refused_entries();
     // Why the log should move to another ledger; empty: it should not.
     std::string reason_to_roll() const;
     // Why a bookie wants the current ledger to end; empty: none does.

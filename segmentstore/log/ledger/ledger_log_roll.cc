@@ -27,6 +27,9 @@ constexpr std::chrono::seconds kShedEvery = 5s;
 constexpr std::chrono::seconds kEraseRequestEvery = 1s;
 // A bookie that stays short of space must not make the log roll all the time.
 constexpr std::chrono::seconds kPinningAge = 2s;
+// A takeover copies the last entries of an open ledger. While the bookies lack room, a log ends a ledger of this size,
+// so that a restart takes little of their reserve.
+constexpr std::uint64_t kOpenBytesWhenShort = 256 * 1024;
 // An owner whose ledger is fenced waits this long for ZooKeeper to name the process that fenced it.
 constexpr std::chrono::seconds kFencedTimeout = 2s;
 
@@ -179,6 +182,7 @@ std::string LedgerLog::trouble() const {
     if (!stalled_ || is_over()) return "";
     const std::string name = "log " + to_string(id_);
     if (switching_) return name + " waits for ZooKeeper while it moves to another ledger";
+    if (condition().is_refused) return name + " waits, because the disks of its bookies are full";
     return name + " needs " + std::to_string(current_->ack_quorum) +
            " bookies to answer; missing: " + context_.watch.missing();
 }
@@ -236,7 +240,10 @@ std::string LedgerLog::request_to_roll() const {
     if (context_.watch.can_spread_better(current_->members) && !MR_MUTANT("ledger.crowded_stays_current"))
         return "its copies can spread over more zones";
     const bool is_young = context_.runtime.clock.now() - current_since_ < kPinningAge;
-    return !is_young && context_.watch.is_pinning(current_->id) ? "a bookie needs the ledger's space" : "";
+    if (is_young) return "";
+    if (context_.options.lacks_room() && appender_.counted_bytes() >= kOpenBytesWhenShort)
+        return "the bookies lack room";
+    return context_.watch.is_pinning(current_->id) ? "a bookie needs the ledger's space" : "";
 }
 
 Task<void> LedgerLog::roll_loop() {
@@ -244,6 +251,11 @@ Task<void> LedgerLog::roll_loop() {
         const std::string reason = reason_to_roll();
         if (reason.empty()) {
             co_await roll_.wait();
+            continue;
+        }
+        if (condition().is_refused && context_.options.lacks_room()) {
+            if (co_await drop_refused_entries()) co_return;
+            co_await pause(kRollRetry);
             continue;
         }
         rolling_ = true;
@@ -260,6 +272,18 @@ Task<void> LedgerLog::roll_loop() {
             fail(rolled.error());
         }
     }
+}
+
+// No other ledger would take these entries, and the operations that free space cannot overtake them. None of them is
+// acknowledged, so their writers send them again, and then wait for room. Only the appender fails: close() can then
+// record the log's end, and the next takeover has nothing to copy.
+Task<bool> LedgerLog::drop_refused_entries() {
+    // Without ZooKeeper the container could not open again, and its readers would stop too.
+    const Result<void> is_owner = co_await confirm_record(kProofOfClaim);
+    if (!is_owner || is_over()) co_return false;
+    MR_PROBE("ledger.refused_entries_dropped");
+    tell(loop_, [this] { appender_.fail({ErrorCode::kClosed, "the bookies have no space for its newest entries"}); });
+    co_return true;
 }
 
 Task<Result<void>> LedgerLog::roll() {

@@ -36,6 +36,8 @@ struct LedgerLogsOptions {
     std::chrono::nanoseconds erase_every{0};
     // Called on the executor when a log has many ledgers, or old ones that lack copies.
     std::function<void(ContainerId log)> wants_truncation = nullptr;
+    // Whether the owners admit only operations that free space, because too few bookies have room. Any thread.
+    std::function<bool()> lacks_room = [] { return false; };
     // Asked before each attempt to claim a log. After kUnavailable the takeover tries again; any other error ends it.
     std::function<Task<Result<void>>(ContainerId log)> may_claim = nullptr;
     // Called after may_claim, once enough bookies answer. It may wait for the present owner. Errors as may_claim.

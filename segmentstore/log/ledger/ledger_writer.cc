@@ -44,7 +44,7 @@ LedgerWriter::LedgerWriter(Clock& clock, BookieWatch& watch, std::string cluster
     }
     entries_.push_back({.bytes = LedgerHeader::kBytes});
     bytes_ = kept_bytes_ = LedgerHeader::kBytes;
-    add({encode_mark()}, kHeaderEntry);
+    add({encode_mark()}, kHeaderEntry, Purpose::kOrdinary);
 }
 
 void LedgerWriter::start() {
@@ -68,14 +68,15 @@ bool LedgerWriter::confirmed(EntryId entry) const {
     return entry < first_kept_ || (entry < next() && is_quorum(at(entry).members));
 }
 
-EntryId LedgerWriter::add(std::vector<Bytes> payload, EntryId confirmed) {
+EntryId LedgerWriter::add(std::vector<Bytes> payload, EntryId confirmed, Purpose purpose) {
     std::size_t bytes = 0;
     for (const Bytes& piece : payload) bytes += piece.size();
     MR_CHECK(bytes > 0);
     const EntryId entry = next();
     bytes_ += bytes;
     kept_bytes_ += bytes;
-    entries_.push_back({.encoded = encode(entry, confirmed, bytes_, std::move(payload)), .bytes = bytes});
+    entries_.push_back(
+        {.encoded = encode(entry, confirmed, bytes_, std::move(payload)), .bytes = bytes, .purpose = purpose});
     forget_complete();
     for (std::size_t i = 0; i < members_.size(); ++i) send(i);
     return entry;
@@ -196,7 +197,7 @@ void LedgerWriter::begin_add(std::size_t member, EntryId entry, std::shared_ptr<
         if (!self->stopped_ && self->members_[member].connection == connection)
             self->answered(member, entry, proof.get(), added);
     };
-    watch_.begin_add(m.connection, run_.id, entry, std::move(encoded), std::move(done));
+    watch_.begin_add(m.connection, run_.id, entry, std::move(encoded), at(entry).purpose, std::move(done));
 }
 
 void LedgerWriter::answered(std::size_t member, EntryId entry, Proof* proof, const Result<void>& added) {
@@ -227,7 +228,10 @@ void LedgerWriter::refused(std::size_t member, const Error& error) {
         if (!is_over()) events_.fenced();
         return;
     }
-    if (error.is(ErrorCode::kNoSpace)) watch_.note_full(members_[member].id);
+    if (error.is(ErrorCode::kNoSpace)) {
+        full_ |= member_bit(member);
+        watch_.note_full(members_[member].id);
+    }
     give_up(member, error.detail(), false);
 }
 

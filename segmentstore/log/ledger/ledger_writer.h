@@ -47,7 +47,7 @@ public:
     bool ready() const { return ready_; }
 
     // `confirmed` is the newest committed entry. REQUIRES: a payload of at least one byte.
-    EntryId add(std::vector<Bytes> payload, EntryId confirmed);
+    EntryId add(std::vector<Bytes> payload, EntryId confirmed, Purpose purpose);
     EntryId next() const { return EntryId{first_kept_.number() + static_cast<std::int64_t>(entries_.size())}; }
     // Enough members have the entry.
     bool confirmed(EntryId entry) const;
@@ -64,6 +64,8 @@ public:
 
     // Members that will not come back in time: lost for good, or without a connection for `max_wait`.
     std::vector<BookieId> gone(std::chrono::nanoseconds max_wait) const;
+    // So many members have refused an entry for lack of space that the others are no quorum.
+    bool is_full() const { return !is_quorum(all_ & ~full_); }
     // Members that keep the ledger from being ready.
     std::vector<BookieId> without_header() const;
     const LedgerRun& run() const { return run_; }
@@ -80,6 +82,7 @@ private:
         std::vector<Bytes> encoded{};  // empty for the header, which differs by member
         std::size_t bytes = 0;         // payload size
         std::uint32_t members = 0;     // one bit for each member that has it on disk
+        Purpose purpose = Purpose::kOrdinary;
     };
     struct Member {
         BookieId id;
@@ -126,7 +129,8 @@ private:
     const LedgerRun run_;
     Events events_;
     std::vector<Member> members_;
-    std::uint32_t all_ = 0;  // a bit for each member
+    std::uint32_t all_ = 0;   // a bit for each member
+    std::uint32_t full_ = 0;  // those that have refused an entry for lack of space
     // The entries that some member may still lack, and always the newest one.
     std::deque<Sent> entries_;
     EntryId first_kept_{0};

@@ -24,10 +24,10 @@ public:
     bool is_open() const override { return trunk_ != nullptr; }
     const BookieConnection* trunk() const { return trunk_.get(); }
 
-    void begin_add(LedgerId ledger, EntryId entry, std::vector<Bytes> encoded, Added done) override {
+    void begin_add(LedgerId ledger, EntryId entry, std::vector<Bytes> encoded, Purpose purpose, Added done) override {
         // The entries of a takeover start no handshakes, which would delay the other takeovers.
         if (wants_lane() && entry.number() > kFirstEntry.number() + static_cast<std::int64_t>(kWindow)) dial();
-        waiting_.push_back({ledger, entry, std::move(encoded), std::move(done)});
+        waiting_.push_back({ledger, entry, std::move(encoded), purpose, std::move(done)});
         send_waiting();
     }
 
@@ -56,6 +56,7 @@ private:
         LedgerId ledger;
         EntryId entry;
         std::vector<Bytes> encoded;
+        Purpose purpose;
         Added done;
     };
 
@@ -87,13 +88,13 @@ private:
         if (takes_lane) {
             MR_PROBE("ledger.entry_takes_lane");
             ticks_left_ = kLaneTicks;
-            return lane_->begin_add(add.ledger, add.entry, std::move(add.encoded), std::move(add.done));
+            return lane_->begin_add(add.ledger, add.entry, std::move(add.encoded), add.purpose, std::move(add.done));
         }
         loop_.to_main_.send([trunk = trunk_, back = loop_.from_main_, add = std::move(add)]() mutable {
             auto answer = [back, done = std::move(add.done)](Result<void> added) mutable {
                 back.send([done = std::move(done), added = std::move(added)]() mutable { done(std::move(added)); });
             };
-            trunk->begin_add(add.ledger, add.entry, std::move(add.encoded), std::move(answer));
+            trunk->begin_add(add.ledger, add.entry, std::move(add.encoded), add.purpose, std::move(answer));
         });
     }
 

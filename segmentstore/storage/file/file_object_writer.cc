@@ -50,7 +50,6 @@ ByteView FileObjectWriter::gather(std::size_t bytes, TransferBuffer& buffer) {
 }
 
 Task<Result<void>> FileObjectWriter::flush(std::size_t bytes) {
-    MR_CO_TRY_VOID(co_await storage_.admit(claim_, bytes));
     std::optional<WriteBuffers::Lease> lease;
     // Paced writes use a huge page too. They then leave the disk sooner to the journal and to readers.
     constexpr std::size_t kLeasedFrom = 128 * 1024;
@@ -59,6 +58,8 @@ Task<Result<void>> FileObjectWriter::flush(std::size_t bytes) {
         lease.emplace(storage_.write_buffers_, std::move(permit));
         lease->buffer().ensure(kWriteBytes);
     }
+    // The lease limits how many writes count on the same free space.
+    MR_CO_TRY_VOID(co_await storage_.admit(claim_, bytes));
     const ByteView blocks = gather(bytes, lease ? lease->buffer() : small_buffer_);
     Result<void> wrote = co_await file_->write_at(written_, blocks);
     while (!wrote) {
@@ -75,6 +76,7 @@ Task<void> FileObjectWriter::discard() {
     file_.reset();
     const Result<void> removed = co_await storage_.runtime_.remote_disk.remove(unfinished(storage_.path_of(name_)));
     if (!removed && !removed.error().is(ErrorCode::kNotFound)) storage_.spoilt_.insert(name_);
+    if (removed) storage_.reserve_.note_freed(written_);
     co_await storage_.fill_reserve();
 }
 

@@ -81,8 +81,8 @@ Task<Result<bool>> FileStorage::used() {
     });
 }
 
-Task<void> FileStorage::keep_space(std::uint64_t reserve, std::uint64_t keep_free) {
-    co_await reserve_.fit(reserve);
+Task<void> FileStorage::keep_space(std::uint64_t reserve, std::uint64_t keep_free, std::uint64_t leave_free) {
+    co_await reserve_.fit(reserve, leave_free);
     const Result<DiskSpace> space = co_await runtime_.remote_disk.space(root_);
     keep_free_ = space ? std::min(keep_free, space->total / 16) : keep_free;
     co_await check_free_space();
@@ -90,8 +90,10 @@ Task<void> FileStorage::keep_space(std::uint64_t reserve, std::uint64_t keep_fre
 
 // Checks the mark first, so that it never fills an empty mount point.
 Task<void> FileStorage::fill_reserve() {
-    if (reserve_.whole()) co_return;
-    if (co_await check_mark()) co_await reserve_.fill();
+    if (!reserve_.whole()) {
+        if (!co_await check_mark()) co_return;
+    }
+    co_await reserve_.fill();
 }
 
 Task<void> FileStorage::check_free_space() {
@@ -101,10 +103,11 @@ Task<void> FileStorage::check_free_space() {
     free_ = space ? space->free : UINT64_MAX;
 }
 
+// A node writes each change of this text to ZooKeeper, which may share the disk. So it has no figure for the free
+// space.
 Error FileStorage::no_space() const {
-    return {ErrorCode::kNoSpace, "the disk of '" + root_ + "' is full: it has " + std::to_string(free_) +
-                                     " bytes free, and " + std::to_string(keep_free_) +
-                                     " are kept; free some space, or truncate and delete streams"};
+    return {ErrorCode::kNoSpace,
+            "the disk of '" + root_ + "' is full; free some space, or truncate and delete streams"};
 }
 
 std::string FileStorage::lack_of_space() const { return free_ < keep_free_ ? no_space().detail() : std::string{}; }
@@ -119,7 +122,12 @@ Task<Result<void>> FileStorage::admit(Claim claim, std::uint64_t bytes) {
     // The space that compaction frees must return to its part of the reserve before a window takes it.
     if (claim == Claim::kMakesRoom && reserve_.held() < reserve_left_by(claim, reserve_.bytes()))
         co_await fill_reserve();
-    if (claim != Claim::kOrdinary) co_return ok();
+    if (claim != Claim::kOrdinary) {
+        if (!co_await reserve_.is_tight(bytes)) co_return ok();
+        const bool is_given = co_await make_space(ErrorCode::kNoSpace, claim, bytes);
+        if (is_given || claim == Claim::kProves) co_return ok();
+        co_return no_space();
+    }
     if (budget_ < bytes) {
         co_await check_free_space();
         if (free_ < keep_free_ + bytes) {

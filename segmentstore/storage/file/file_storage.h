@@ -30,8 +30,8 @@ public:
     static Task<Result<std::unique_ptr<FileStorage>>> open(Runtime runtime, std::string root,
                                                            bool may_lack_mark = false);
 
-    // Reserves as much as is available. Both amounts are capped at a 16th of the disk.
-    Task<void> keep_space(std::uint64_t reserve, std::uint64_t keep_free) override;
+    // Reserves as much as is available. The first two amounts are capped at a 16th of the disk.
+    Task<void> keep_space(std::uint64_t reserve, std::uint64_t keep_free, std::uint64_t leave_free = 0) override;
     std::string lack_of_space() const override;
     bool is_short_of_space() const override { return free_ < keep_free_ || runtime_.clock.now() < short_until_; }
     std::uint64_t room_to_reclaim() const override;

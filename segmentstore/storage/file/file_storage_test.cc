@@ -356,6 +356,19 @@ TEST_F(SimulatedStorage, OnAFullDiskSomeObjectsStillFindSpace) {
     EXPECT_EQ(world.run([&] { return storage->list(kName.container); })->size(), 2u);
 }
 
+TEST_F(SimulatedStorage, NoObjectAndNoReserveTakesTheSpaceThatIsLeftToOthers) {
+    constexpr std::uint64_t kMiB = 1024 * 1024;
+    node.disk().options().capacity_bytes = 160 * kMiB;
+    world.run([&] { return storage->keep_space(10 * kMiB, 5 * kMiB, 2 * kMiB); });
+    node.disk().fill_up(2 * kMiB);
+    const auto named = [](std::uint64_t sequence) { return ObjectName{kName.container, kName.epoch, sequence}; };
+    EXPECT_TRUE(write(named(1), 2 * kMiB, Claim::kMakesRoom).ok());
+    EXPECT_TRUE(write(named(2), 6 * kMiB, Claim::kMakesRoom).error().is(ErrorCode::kNoSpace));
+    EXPECT_TRUE(write(named(3), 4 * kMiB, Claim::kProves).ok());
+    world.run([&] { return storage->check_free_space(); });
+    EXPECT_EQ(world.run([&] { return node.runtime().disk.free_bytes("/lts"); }).value(), 2 * kMiB);
+}
+
 TEST_F(SimulatedStorage, ANodeFindsTheReserveThatAnotherHasRefilled) {
     constexpr std::uint64_t kMiB = 1024 * 1024;
     node.disk().options().capacity_bytes = 160 * kMiB;

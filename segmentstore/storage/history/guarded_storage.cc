@@ -39,8 +39,8 @@ public:
     const StorageId& id() const override { return storage_.id(); }
     const std::string& place() const override { return storage_.place(); }
     Task<Result<bool>> used() override { return storage_.used(); }
-    Task<void> keep_space(std::uint64_t reserve, std::uint64_t free) override {
-        return storage_.keep_space(reserve, free);
+    Task<void> keep_space(std::uint64_t reserve, std::uint64_t keep_free, std::uint64_t leave_free) override {
+        return storage_.keep_space(reserve, keep_free, leave_free);
     }
     void give_up_after(std::chrono::nanoseconds grace) override { storage_.give_up_after(grace); }
     Task<Result<Bytes>> read_document(std::string name) override { return storage_.read_document(std::move(name)); }

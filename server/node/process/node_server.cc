@@ -22,6 +22,7 @@
 #include "server/migrate/copy_keeper.h"
 #include "server/node/cluster_node.h"
 #include "server/node/disk_guard.h"
+#include "server/node/headroom.h"
 #include "server/node/history_keeper.h"
 #include "server/node/join.h"
 #include "server/node/kafka/kafka_map.h"
@@ -40,6 +41,8 @@ namespace {
 // Space reserved in long-term storage for operations that free space, as in a standalone server.
 constexpr std::uint64_t kStorageReserve = 128 * 1024 * 1024;
 constexpr std::uint64_t kStorageKeepFree = 64 * 1024 * 1024;
+// After a crash, a takeover copies up to 4 MiB of each log, and a cluster has 16 logs by default.
+constexpr std::uint64_t kBookieReserve = 96 * 1024 * 1024;
 constexpr std::chrono::seconds kReportClockEvery{10};
 constexpr std::chrono::seconds kAskVersionsEvery{60};
 constexpr const char* kOpenCluster =
@@ -70,6 +73,8 @@ NodeBookieOptions bookie_options(const NodeSettings& settings, const records::Cl
     options.store.file_bytes = settings.journal_file->bytes;
     options.store.quota_bytes = settings.journal_total->bytes;
     options.store.keep_free_bytes = settings.journal_keep_free->bytes;
+    options.store.reserve_bytes = kBookieReserve;
+    options.store.leave_free_bytes = Headroom::kLeftFree;
     options.store.gather_max = *settings.bookie_gather;
     options.store.memory_bytes = settings.memory_shares().bookie;
     options.listen = {*settings.bind, port_of(settings.ledger_port)};
@@ -109,6 +114,7 @@ private:
     // Replaces the storage of `joined` with a guarded one, once this node may use it.
     Task<Result<void>> guard_storage(Cluster& joined, std::uint32_t id);
     Task<Result<void>> start_roles(Cluster joined, std::uint32_t id);
+    Task<void> keep_headroom();
     std::uint64_t place() const;
     void warn_of_plain_bookies();
     Task<void> report_clock();
@@ -125,6 +131,7 @@ private:
     Agreement agreement_{runtime_, sessions_, security_};
     std::string cluster_;  // its id in hex, once this node has joined
     std::uint64_t place_ = 0;
+    std::optional<Headroom> headroom_;
     std::optional<DiskGuard> disk_;
     std::optional<storage::StorageHistory> history_;
     std::string awaits_storage_;  // why the start waits
@@ -160,6 +167,8 @@ Task<Result<void>> NodeServer::start() {
     std::optional<NodeIdentity> identity;
     if (settings_.is_store) {
         MR_CO_TRY(identity, co_await open_data_directory());
+        // ZooKeeper may need the space in order to start.
+        if (identity) co_await keep_headroom();
     }
     MR_CO_TRY(zookeeper_, settings_.zookeeper_options());
     zookeeper_.leaves_silent_servers = true;
@@ -182,7 +191,7 @@ Task<Result<void>> NodeServer::start() {
     MR_LOG_INFO("joined the cluster", {"zookeeper", *settings_.zookeeper}, {"node", id});
     if (joined.storage) {
         storage::limit_uploads(*joined.storage, settings_.memory_shares().uploads);
-        co_await joined.storage->keep_space(kStorageReserve, kStorageKeepFree);
+        co_await joined.storage->keep_space(kStorageReserve, kStorageKeepFree, Headroom::kLeftFree);
         MR_CO_TRY_VOID(co_await guard_storage(joined, id));
     }
     if (ending_) co_return Error{ErrorCode::kClosed, "the node stops"};
@@ -242,7 +251,13 @@ Task<Result<std::uint32_t>> NodeServer::identify(const Cluster& joined, std::opt
     // Write these only now, so that a refused node leaves an empty mount point as it was.
     MR_CO_TRY_VOID(co_await security_.protect_directories());
     if (!identity) MR_CO_TRY_VOID(co_await write_identity(runtime_.disk, settings_.data_dir->text, {joined.id(), id}));
+    if (!identity) co_await keep_headroom();
     co_return id;
+}
+
+Task<void> NodeServer::keep_headroom() {
+    co_await headroom_.emplace(runtime_.disk, settings_.data_dir->text).start();
+    process_.repeat(Headroom::kCheckEvery, [this] { return headroom_->check(); });
 }
 
 Task<Result<std::optional<NodeIdentity>>> NodeServer::open_data_directory() {

@@ -42,10 +42,12 @@ protected:
     }
 
     // These return "ok" or the payload, or else the error's code.
-    std::string add(std::int64_t ledger, std::int64_t entry, const std::string& text) {
+    std::string add(std::int64_t ledger, std::int64_t entry, const std::string& text,
+                    Purpose purpose = Purpose::kOrdinary) {
         const auto to = bookie->connect();
         return code(world.run([&] {
-            return to->add(LedgerId{ledger}, EntryId{entry}, encoded_entry(ledger, entry, Bytes::copy_of(text)));
+            return to->add(LedgerId{ledger}, EntryId{entry}, encoded_entry(ledger, entry, Bytes::copy_of(text)),
+                           purpose);
         }));
     }
     std::string read(std::int64_t ledger, std::int64_t entry, ledger::Fence fence = ledger::Fence::kNo) {

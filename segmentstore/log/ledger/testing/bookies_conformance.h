@@ -172,7 +172,7 @@ TEST_P(BookiesConformance, AnswersEachAddOnceAndNeverInsideACall) {
     harness_->run([&]() -> Task<void> {
         Signal answered;
         const auto begin = [&](std::int64_t id) {
-            to->begin_add(ledger_, EntryId{id}, encode_entry(entry(ledger_, id, "x")),
+            to->begin_add(ledger_, EntryId{id}, encode_entry(entry(ledger_, id, "x")), Purpose::kOrdinary,
                           [&, id](const Result<void>& added) {
                               answers[id] += code(added);
                               answered.notify_all();

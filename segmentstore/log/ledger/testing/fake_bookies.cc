@@ -39,7 +39,8 @@ public:
     const BookieId& bookie() const override { return bookie_->id(); }
     bool is_open() const override { return open_; }
 
-    void begin_add(LedgerId ledger, EntryId entry, std::vector<Bytes> encoded, Added done) override {
+    void begin_add(LedgerId ledger, EntryId entry, std::vector<Bytes> encoded, Purpose /*purpose*/,
+                   Added done) override {
         ByteBuffer body;
         for (const Bytes& piece : encoded) body.append(piece);
         Request request{Operation::kAddEntry, 0, ledger, entry, shared_->key, false, false, Bytes{std::move(body)}};
