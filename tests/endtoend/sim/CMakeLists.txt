@@ -15,7 +15,7 @@ millrace_test(sim_endtoend SOURCES sim_endtoend_test.cc USES sim_cluster sim tel
 millrace_test(sim_nodes
   SOURCES eviction_test.cc failover_test.cc scaling_test.cc sim_nodes_test.cc stress_test.cc time_test.cc
   USES sim_cluster sim telemetry LABELS sim SANITIZER none SECOND *Mutants.* SimClusterOfNodesRun.*)
-millrace_test(sim_bookies SOURCES bookies_test.cc lost_disks_test.cc
+millrace_test(sim_bookies SOURCES bookies_test.cc full_disks_test.cc lost_disks_test.cc
   USES sim_cluster sim telemetry LABELS sim SANITIZER none)
 millrace_test(sim_transactions SOURCES transaction_seeds_test.cc transaction_test.cc
   USES sim_cluster sim telemetry LABELS sim SANITIZER none)

@@ -292,6 +292,7 @@ Task<void> SimNodes::keep_house() {
     while (!stopping_) {
         if (own_faults_ && random_.one_in(5)) strike();
         if (own_faults_ && random_.one_in(20)) co_await cut_all_power();
+        if (own_faults_ && options_.fills_disks && random_.one_in(6)) co_await fill_all_disks();
         if (options_.changes_log && !faults_ended_ && random_.one_in(10)) {
             MR_PROBE("endtoend.log_setting_changed");
             co_await write_log(static_cast<cluster::LogKind>(random_.between(0, 3)));
@@ -300,6 +301,18 @@ Task<void> SimNodes::keep_house() {
         co_await sleep_for(world_.clock(), std::chrono::milliseconds{random_.between(1, 2000)});
     }
     --tasks_;
+}
+
+// The workloads write too little to use up a journal's file. After a restart, the bookies have only their reserves.
+Task<void> SimNodes::fill_all_disks() {
+    MR_PROBE("endtoend.all_disks_full");
+    for (Machine& machine : machines_) machine.host->disk().fill_up();
+    storage().set_capacity(storage().used_bytes());
+    co_await cut_all_power();
+    const MonotonicTime end = world_.now() + std::chrono::milliseconds{random_.between(1, 15'000)};
+    while (own_faults_ && !stopping_ && world_.now() < end) co_await sleep_for(world_.clock(), 100ms);
+    for (Machine& machine : machines_) machine.host->disk().make_room();
+    storage().set_capacity(UINT64_MAX);
 }
 
 // Copies do not help against this: only what the bookies have synced survives. The worst moment is right after a bookie

@@ -61,6 +61,7 @@ public:
         bool may_refuse = false;    // a node that refuses its storage stays down; otherwise that fails the test
         bool serves_kafka = false;  // every node has a Kafka port, and needs both roles
         bool serves_tables = false;
+        bool fills_disks = false;  // the own faults fill all disks and the storage at once
         // These two make a second timeline: a copy of `original`, with the same storage, on hosts named "copy-...".
         SimNodes* original = nullptr;
         const Image* image = nullptr;
@@ -167,6 +168,7 @@ private:
     Task<void> keep_house();
     void strike();
     Task<void> cut_all_power();
+    Task<void> fill_all_disks();
     void die(std::uint32_t node, sim::Death death);
     void restart_soon(std::uint32_t node);
     Task<void> write_log(cluster::LogKind log);

@@ -67,6 +67,7 @@ TEST(SimClusterOfNodesRun, ReachesFailoversAndLosses) {
                                          "cluster.node_is_gone",
                                          "cluster.suspicion_withdrawn",
                                          "disk.doubted",
+                                         "endtoend.all_disks_full",
                                          "endtoend.clock_years_ahead",
                                          "endtoend.clock_years_behind",
                                          "endtoend.disk_restored_from_files",

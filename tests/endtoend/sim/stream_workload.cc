@@ -184,8 +184,11 @@ StreamWorkload::StreamWorkload(std::uint64_t seed, Options options)
       rpc_{world_, client_node_, cluster_->shared_rpc_faults()} {}
 
 std::unique_ptr<SimServers> StreamWorkload::make_servers() {
-    if (options_.on_nodes)
-        return std::make_unique<SimNodes>(world_, draw_nodes(random_, world_.seed(), options_.only_built_in_bookies));
+    if (options_.on_nodes) {
+        SimNodes::Options nodes = draw_nodes(random_, world_.seed(), options_.only_built_in_bookies);
+        nodes.fills_disks = plan_.has(sim::Fault::kDiskFull) && world_.seed() % 4 == 1;
+        return std::make_unique<SimNodes>(world_, std::move(nodes));
+    }
     const SimCluster::Options options{.one_machine = random_.one_in(2),
                                       .containers = static_cast<std::uint32_t>(random_.between(1, 5)),
                                       .seed = random_.next(),
