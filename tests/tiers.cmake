@@ -20,7 +20,7 @@ millrace_list(SECOND system.
   addresses apache_avro avro_values bookies cluster_log cluster_partitions cluster_script compose compose_local
   controller_kills controllers distant_s3 growth handshakes import kafka_audit kubernetes many_containers monitoring
   moves nightly package past raw_kill_loop recover recover_logs remedy_recovery remedy_restore secrets secure_cli
-  replay secure_java shelves system_calls tiers kafka_copied_sizes)
+  full_cluster replay secure_java shelves system_calls tiers kafka_copied_sizes)
 # The first tier tests the features of these programs on real servers.
 millrace_list(SECOND program.
   access audit bookie_conformance client_access client_failover container_merges container_shelves container_sim

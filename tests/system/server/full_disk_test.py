@@ -12,7 +12,7 @@ import unittest
 from lib import ROOT, tiers
 from lib.harness import PATIENCE_S, SystemTest, run, spawn, store_plain, wait_for
 from lib.kafka import KafkaCase, kcat
-from lib.nodes import ClusterCase
+from lib.nodes import NUMBERS, ClusterCase
 from lib.raw_frames import DATA_APPENDED, Connection, append_block, event
 
 KIB, MIB = 1 << 10, 1 << 20
@@ -340,6 +340,61 @@ class SharedDirectoryTest(OnSmallDisk, ClusterCase):
         self.refused(nodes.run("storage", "flush", "--timeout-seconds", "10"), 1, "no space")
         self.delete("ab")
         self.check_writers_go_on()
+
+
+class FullClusterTest(OnSmallDisk, ClusterCase):
+    def test_a_cluster_on_one_disk(self) -> None:
+        """ZooKeeper, the nodes and their storage share a disk, as in Compose. Events fill it, and then other files."""
+        self.disk("512m")
+        nodes = self.cluster("--containers", "4", name="disk/cluster", log="built-in").start()
+        self.at = nodes[1]
+        self.cli("scope", "create", "s")
+        for stream in ("large", "kept", "old", "gone"):
+            self.cli("stream", "create", f"s/{stream}", "--segments", "4")
+            self.cli("write", f"s/{stream}", stdin=b"x\n")
+        self.cli("table", "create", "s/table")
+        self.cli("table", "put", "s/table", "k", "v")
+        count = 400
+        with open(self.path("lines"), "wb") as out:
+            out.writelines(b"%06d %s\n" % (number, b"x" * 999_984) for number in range(count))
+        writer = self.enterContext(
+            spawn("write", "s/large", out.name, "--key-field", "1", controller=nodes.controllers)
+        )
+        self.addCleanup(writer.kill)
+        self.degraded("long-term storage: ")
+        self.degraded("bookie: too many bookies are nearly full")
+        self.assertIsNone(nodes.ensemble.zookeeper.process.poll(), "the nodes have left ZooKeeper no space")
+
+        def read(stream: str) -> bytes:
+            return self.done(nodes.run("read", stream)).out
+
+        for _ in range(2):
+            for number in NUMBERS:
+                nodes.kill(number)
+            nodes.ensemble.zookeeper.stop()
+            self.fill_up()
+            for number in NUMBERS:
+                nodes.launch(number)
+            wait_for(lambda: shutil.disk_usage(self.path("disk")).free > 0, "the nodes to release space")
+            nodes.ensemble.start_zookeeper()
+            nodes.wait_until_shared_by(*NUMBERS)
+            self.assertEqual(read("s/kept"), b"x\n")
+        self.assertIn(b"large", self.cli("stream", "list", "s", "-l").out)
+        self.delete(["gone"])
+        self.cli("table", "delete", "s/table")
+        self.cli("stream", "update", "s/old", "--retention", "time", "--keep-at-least", "1s")
+
+        def make_room():
+            if "bookies are nearly full" in str(self.health()):
+                self.cli("stream", "truncate", "s/large", "--at", "tail")
+            return writer.poll() is not None
+
+        wait_for(make_room, "the writer to finish", seconds=5 * PATIENCE_S, pause_s=1)
+        self.assertEqual(writer.wait(), 0)
+        self.cli("stream", "truncate", "s/large", "--at", "tail")
+        self.cli("storage", "erase")
+        self.serving_again()
+        self.assertEqual(read("s/kept"), b"x\n")
 
 
 if __name__ == "__main__":
