@@ -59,6 +59,10 @@ class ReaderAt final : public EventReader {
 public:
     Result<Next> next(std::chrono::milliseconds) override { return Next{}; }
     Position position() const override { return at; }
+    void when_ready(Ready) override {}
+    void interrupt() override {}
+    ReaderStats stats() const override { return {}; }
+    Result<std::int64_t> lag() override { return 0; }
     Position at{{"s", "t"}, {{SegmentId{0}, 0}, {SegmentId{1}, 5}}};
 };
 

@@ -57,7 +57,12 @@ public:
         return Next{};
     }
 
+    // The commands use only next().
     Position position() const override { return {}; }
+    void when_ready(Ready ready) override { ready(); }
+    void interrupt() override {}
+    ReaderStats stats() const override { return {}; }
+    Result<std::int64_t> lag() override { return Error{ErrorCode::kUnsupported, "a choice of events has no lag"}; }
 
 private:
     // A Kafka producer may choose any partition, and librdkafka's default differs from the topic's hash. So the key has

@@ -129,7 +129,8 @@ private:
 
     // The commit finishes all events that were returned by its end, so next() must return none meanwhile.
     Result<Call> begin_commit_with(const std::vector<Transaction*>& transactions) {
-        if (!with_bookmark_) return GroupReader::commit_with(transactions).error();
+        if (!with_bookmark_)
+            return Error{ErrorCode::kFailedPrecondition, "commit_with() needs a reader of join_with_bookmark()"};
         MR_TRY(TransactionCores cores, cores_of(client_, transactions));
         if (is_committing_->exchange(true)) return commit_under_way();
         const std::shared_ptr<void> until_end{nullptr, [flag = is_committing_](void*) { *flag = false; }};

@@ -81,9 +81,7 @@ public:
     virtual Result<void> remove(const BookmarkName& name) = 0;
     // Clears a Flink job's mark and fences that job, so that any program can open the bookmark. Does nothing without a
     // mark.
-    virtual Result<void> unmark(const BookmarkName& /*name*/) {
-        return Error{ErrorCode::kUnsupported, "this subclass of BookmarkManager does not implement unmark()"};
-    }
+    virtual Result<void> unmark(const BookmarkName& name) = 0;
 };
 
 }  // namespace millrace

@@ -45,7 +45,7 @@ public:
     virtual Result<void> seal() = 0;
 
     // Sends no further bytes, and makes later writes fail with kClosed. The destructor then does not wait.
-    virtual void abandon() {}
+    virtual void abandon() = 0;
 };
 
 // Starts at the head and reads up to 2 MiB ahead. Only one thread may use it at a time.

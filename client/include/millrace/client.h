@@ -73,70 +73,44 @@ public:
     virtual Result<std::unique_ptr<EventReader>> create_reader(const StreamName& stream,
                                                                ReaderOptions options = {}) = 0;
 
-    // The functions below have bodies so that older subclasses still compile. In such a subclass they return
-    // kUnsupported, and groups(), tables(), bookmarks() and schemas() abort.
-
-    virtual GroupManager& groups() { check_failed("the subclass of Client implements groups()", __FILE__, __LINE__); }
+    virtual GroupManager& groups() = 0;
 
     // Returns one range for each segment that has events between the two positions, oldest segment first. Reading the
     // ranges in this order keeps the events of each key in order.
     // Errors: those of create_reader(), kTruncated (`from` lies before the head), kInvalidArgument (`until` lies before
     // `from`).
-    virtual Result<std::vector<BatchRange>> batch_ranges(const StreamName& /*stream*/,
-                                                         const BatchOptions& /*options*/ = {}) {
-        return not_overridden("batch_ranges");
-    }
+    virtual Result<std::vector<BatchRange>> batch_ranges(const StreamName& stream,
+                                                         const BatchOptions& options = {}) = 0;
     // The reader returns kEndOfStream at the end of the range. Errors: those of create_reader().
-    virtual Result<std::unique_ptr<EventReader>> create_batch_reader(const BatchRange& /*range*/) {
-        return not_overridden("create_batch_reader");
-    }
+    virtual Result<std::unique_ptr<EventReader>> create_batch_reader(const BatchRange& range) = 0;
 
     // Errors: kNotFound, kFailedPrecondition (see byte_stream.h), and kSealed for a writer.
-    virtual Result<std::unique_ptr<ByteWriter>> create_byte_writer(const StreamName& /*stream*/) {
-        return not_overridden("create_byte_writer");
-    }
-    virtual Result<std::unique_ptr<ByteReader>> create_byte_reader(const StreamName& /*stream*/) {
-        return not_overridden("create_byte_reader");
-    }
+    virtual Result<std::unique_ptr<ByteWriter>> create_byte_writer(const StreamName& stream) = 0;
+    virtual Result<std::unique_ptr<ByteReader>> create_byte_reader(const StreamName& stream) = 0;
 
     // Loads the shared state into `state`, which must outlive the synchronizer. If the stream is empty, the first
     // caller's `state` becomes the shared one. kFailedPrecondition: the stream has a scaling or retention policy.
-    virtual Result<std::unique_ptr<StateSynchronizer>> create_synchronizer(const StreamName& /*stream*/,
-                                                                           SharedState& /*state*/) {
-        return not_overridden("create_synchronizer");
-    }
+    virtual Result<std::unique_ptr<StateSynchronizer>> create_synchronizer(const StreamName& stream,
+                                                                           SharedState& state) = 0;
 
-    virtual TableManager& tables() { check_failed("the subclass of Client implements tables()", __FILE__, __LINE__); }
+    virtual TableManager& tables() = 0;
 
     // Errors: kNotFound (no such stream), kInvalidArgument (the options).
     virtual Result<std::unique_ptr<TransactionalWriter>> create_transactional_writer(
-        const StreamName& /*stream*/, const TransactionOptions& /*options*/ = {}) {
-        return not_overridden("create_transactional_writer");
-    }
+        const StreamName& stream, const TransactionOptions& options = {}) = 0;
 
-    virtual BookmarkManager& bookmarks() {
-        check_failed("the subclass of Client implements bookmarks()", __FILE__, __LINE__);
-    }
+    virtual BookmarkManager& bookmarks() = 0;
     Result<std::unique_ptr<Bookmark>> open_bookmark(const BookmarkName& name) { return bookmarks().open(name); }
 
     // Errors: those of Queue::take().
-    virtual Result<std::unique_ptr<Queue>> open_queue(const GroupName& /*share_group*/) {
-        return not_overridden("open_queue");
-    }
+    virtual Result<std::unique_ptr<Queue>> open_queue(const GroupName& share_group) = 0;
 
-    virtual SchemaRegistry& schemas() {
-        check_failed("the subclass of Client implements schemas()", __FILE__, __LINE__);
-    }
+    virtual SchemaRegistry& schemas() = 0;
 
     // Ends the waits of all threads in this client and its objects, and abandons its writers. Those calls and all later
     // ones fail with kClosed; the fate says whether a change may have taken effect. A wait for a controller ends at
     // once, and one for a segment store within two seconds, or five while it connects. A callback may call this.
-    virtual void abandon() {}
-
-private:
-    static Error not_overridden(const std::string& function) {
-        return Error{ErrorCode::kUnsupported, "this subclass of Client does not implement " + function + "()"};
-    }
+    virtual void abandon() = 0;
 };
 
 }  // namespace millrace

@@ -84,18 +84,14 @@ public:
     virtual ~ReaderBase() = default;
 
     // Calls `ready` when next() with a timeout of 0 may return more than kTimedOut.
-    virtual void when_ready(Ready ready) {
-        if (ready) ready();
-    }
+    virtual void when_ready(Ready ready) = 0;
     // Any thread. Makes the present wait of next(), or else the following one, end at once with kTimedOut.
-    virtual void interrupt() {}
+    virtual void interrupt() = 0;
     // Any thread.
-    virtual ReaderStats stats() const { return {}; }
+    virtual ReaderStats stats() const = 0;
     // Any thread. Asks the servers for the bytes after the returned events, including 8 for each event. A group's
     // reader counts only the segments that it holds.
-    virtual Result<std::int64_t> lag() {
-        return Error{ErrorCode::kUnsupported, "this reader does not implement lag()"};
-    }
+    virtual Result<std::int64_t> lag() = 0;
 };
 
 class EventReader : public ReaderBase {

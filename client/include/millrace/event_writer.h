@@ -91,38 +91,28 @@ public:
     //   kFailedPrecondition  WriterOptions::note_time_every is set
     //   kUnavailable         the controller stayed unreachable for the connect timeout
     //   kUnsupported         the controller does not offer watermarks
-    virtual Result<void> note_time([[maybe_unused]] std::int64_t time) {
-        return Error{ErrorCode::kUnsupported, "this writer does not implement note_time()"};
-    }
+    virtual Result<void> note_time(std::int64_t time) = 0;
 
     // Like write(), for a whole record. A stream that is not a topic uses the key only for routing.
     // Errors: those of write(), and these, which do not make the writer fail:
     //   kFailedPrecondition  the record has headers, a timestamp or no value, and the stream is not a topic
     //   kInvalidArgument     the timestamp is below kNoEventTimestamp
-    virtual Result<void> write_record([[maybe_unused]] const EventRecord& record,
-                                      [[maybe_unused]] Acknowledged acknowledged = {}) {
-        return Error{ErrorCode::kUnsupported, "this writer does not implement write_record()"};
-    }
+    virtual Result<void> write_record(const EventRecord& record, Acknowledged acknowledged = {}) = 0;
 
     // Rejects further writes, and fails the unacknowledged events without waiting for the server. They may be stored
     // all the same. Their callbacks have run when this returns, unless a callback calls it. It also ends the waits of
     // all other threads in this writer.
-    virtual void abandon() {}
+    virtual void abandon() = 0;
 
     // Like flush() and close(), but they fail after `timeout` with kTimedOut and the fate kUnknown. The writer goes on
     // after flush_within(), and close_within() abandons it.
-    virtual Result<void> flush_within([[maybe_unused]] std::chrono::milliseconds timeout) { return flush(); }
-    virtual Result<void> close_within([[maybe_unused]] std::chrono::milliseconds timeout) { return close(); }
+    virtual Result<void> flush_within(std::chrono::milliseconds timeout) = 0;
+    virtual Result<void> close_within(std::chrono::milliseconds timeout) = 0;
 
     // Like try_write(), for a whole record. It does not ask whether the stream has become a topic meanwhile.
-    virtual Result<bool> try_write_record([[maybe_unused]] const EventRecord& record,
-                                          [[maybe_unused]] Acknowledged acknowledged = {}) {
-        return Error{ErrorCode::kUnsupported, "this writer does not implement try_write_record()"};
-    }
+    virtual Result<bool> try_write_record(const EventRecord& record, Acknowledged acknowledged = {}) = 0;
     // Calls `ready` when try_write() has room or would fail.
-    virtual void when_ready(Ready ready) {
-        if (ready) ready();
-    }
+    virtual void when_ready(Ready ready) = 0;
 };
 
 }  // namespace millrace

@@ -65,22 +65,14 @@ public:
     // Does the work of settle() and take() in one call, and mostly with one sync. It waits for records only after the
     // verdicts are given. Errors: those of take(). Settling the receipts again is then safe.
     virtual Result<Round> settle_and_take(const std::vector<Settlement>& settlements, int limit,
-                                          std::chrono::milliseconds wait) {
-        MR_TRY(std::vector<Outcome> outcomes, settle(settlements, std::chrono::seconds{10}));
-        MR_TRY(std::vector<QueueRecord> records, take(limit, wait));
-        return Round{std::move(outcomes), std::move(records)};
-    }
+                                          std::chrono::milliseconds wait) = 0;
 
     // These return at once, and may outlive the queue. A take that still waits ends within a second of the client.
-    virtual void take_async(int limit, std::chrono::milliseconds wait, Completion<std::vector<QueueRecord>> done) {
-        done(take(limit, wait));
-    }
+    virtual void take_async(int limit, std::chrono::milliseconds wait, Completion<std::vector<QueueRecord>> done) = 0;
     virtual void settle_async(std::vector<Settlement> settlements, std::chrono::milliseconds timeout,
-                              Completion<std::vector<Outcome>> done) {
-        done(settle(settlements, timeout));
-    }
+                              Completion<std::vector<Outcome>> done) = 0;
     // Makes the takes that wait now, or else the following one, return without records within a second.
-    virtual void interrupt() {}
+    virtual void interrupt() = 0;
 };
 
 }  // namespace millrace

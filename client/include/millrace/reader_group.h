@@ -181,20 +181,16 @@ public:
 
     // Like Bookmark::commit(), with the position after the last returned event. After an error, or when next() returns
     // kRejoined, abort your open transactions: the group repeats the events whose output is not committed.
-    virtual Result<void> commit_with(const std::vector<Transaction*>& /*transactions*/) {
-        return Error{ErrorCode::kFailedPrecondition, "commit_with() needs a reader of join_with_bookmark()"};
-    }
+    virtual Result<void> commit_with(const std::vector<Transaction*>& transactions) = 0;
 
     // Any thread; only with finish_by_hand. Declares this event and the earlier ones of its segment finished. The
     // reader stores that within its store_interval, or at commit().
-    virtual void finish(const Next& /*event*/) {}
+    virtual void finish(const Next& event) = 0;
 
     // The forms that do not wait. With a bookmark, next() fails with kFailedPrecondition until the commit has ended.
-    virtual void commit_async(Completion<void> done) { done(commit()); }
-    virtual void commit_with_async(const std::vector<Transaction*>& transactions, Completion<void> done) {
-        done(commit_with(transactions));
-    }
-    virtual void close_async(Completion<void> done) { done(close()); }
+    virtual void commit_async(Completion<void> done) = 0;
+    virtual void commit_with_async(const std::vector<Transaction*>& transactions, Completion<void> done) = 0;
+    virtual void close_async(Completion<void> done) = 0;
 };
 
 // Every call fails with kNotFound if its scope, group or stream does not exist.
@@ -242,39 +238,27 @@ public:
     // which next() asks for at each store_interval and before a segment moves; close() commits nothing. The output is
     // written exactly once if all readers of the group join in this way, so the call marks the group, and join() then
     // refuses it. Errors: also those of BookmarkManager::open().
-    virtual Result<std::unique_ptr<GroupReader>> join_with_bookmark(const GroupName& /*group*/,
-                                                                    GroupReaderOptions /*options*/ = {}) {
-        return Error{ErrorCode::kUnsupported, "this subclass of GroupManager does not implement join_with_bookmark()"};
-    }
+    virtual Result<std::unique_ptr<GroupReader>> join_with_bookmark(const GroupName& group,
+                                                                    GroupReaderOptions options = {}) = 0;
 
     // Adds a worker with state for each key. The group must read one stream, and all its readers must join in this way.
     // Errors: those of join_with_bookmark(), kFailedPrecondition (the table belongs to another group, or to this one
     // before a reset).
-    virtual Result<std::unique_ptr<StateWorker>> join_with_state(const GroupName& /*group*/, StateOptions /*options*/) {
-        return Error{ErrorCode::kUnsupported, "this subclass of GroupManager does not implement join_with_state()"};
-    }
+    virtual Result<std::unique_ptr<StateWorker>> join_with_state(const GroupName& group, StateOptions options) = 0;
 
     // The forms that do not wait.
     virtual void join_async(const GroupName& group, GroupReaderOptions options,
-                            Completion<std::unique_ptr<GroupReader>> done) {
-        done(join(group, std::move(options)));
-    }
+                            Completion<std::unique_ptr<GroupReader>> done) = 0;
     virtual void join_with_bookmark_async(const GroupName& group, GroupReaderOptions options,
-                                          Completion<std::unique_ptr<GroupReader>> done) {
-        done(join_with_bookmark(group, std::move(options)));
-    }
+                                          Completion<std::unique_ptr<GroupReader>> done) = 0;
 
     // Clears the mark of join_with_bookmark(), so that join() works again. The group continues after the last commit of
     // each reader. kFailedPrecondition: a reader with a bookmark is still in the group.
-    virtual Result<void> unmark(const GroupName& /*group*/) {
-        return Error{ErrorCode::kUnsupported, "this subclass of GroupManager does not implement unmark()"};
-    }
+    virtual Result<void> unmark(const GroupName& group) = 0;
     // Stores the last commits of readers with bookmarks that have left, so that describe() has the exact position.
     // kFailedPrecondition: such a reader is still in the group. If one joins afterwards, this manager's next reset of
     // the group fails with that error, so a reset to the described position doubles no output.
-    virtual Result<void> recover_readers(const GroupName& /*group*/) {
-        return Error{ErrorCode::kUnsupported, "this subclass of GroupManager does not implement recover_readers()"};
-    }
+    virtual Result<void> recover_readers(const GroupName& group) = 0;
 };
 
 }  // namespace millrace

@@ -135,47 +135,33 @@ public:
     // Returns the position of a time on the server's clock. Every event stored at or after `time` lies after the
     // position. Some older events may too: a few seconds of them for recent data, and more where the index has thinned
     // out. A time before the oldest remaining event gives the head, and a time in the future gives the tail.
-    virtual Result<Position> position_at(const StreamName& /*stream*/, std::chrono::system_clock::time_point /*time*/) {
-        return Error{ErrorCode::kUnsupported, "this StreamManager does not implement position_at()"};
-    }
+    virtual Result<Position> position_at(const StreamName& stream, std::chrono::system_clock::time_point time) = 0;
     // Asks every segment that the stream keeps. kUnsupported: the server is older, or not Millrace.
-    virtual Result<StreamStorage> storage(const StreamName& /*stream*/) {
-        return Error{ErrorCode::kUnsupported, "this StreamManager does not implement storage()"};
-    }
+    virtual Result<StreamStorage> storage(const StreamName& stream) = 0;
 
     // Deletes the scope with all its streams, reader groups and tables. Succeeds if the scope does not exist. Once the
     // deletion has begun, the server finishes it, even if this call times out.
-    virtual Result<void> delete_scope_recursive(const std::string& /*scope*/) {
-        return Error{ErrorCode::kUnsupported, "this StreamManager does not implement delete_scope_recursive()"};
-    }
+    virtual Result<void> delete_scope_recursive(const std::string& scope) = 0;
 
     // Returns true if this call created the topic, false if it already existed. Its name may have '_'; all other calls
     // take its stream's name, which has '.' instead. Errors: kNotFound (no such scope); kFailedPrecondition (another
     // stream or topic has that stream's name); kUnsupported (the server has no topics).
-    virtual Result<bool> create_topic(const std::string& /*scope*/, const std::string& /*topic*/,
-                                      const TopicConfig& /*config*/) {
-        return Error{ErrorCode::kUnsupported, "this StreamManager does not implement create_topic()"};
-    }
+    virtual Result<bool> create_topic(const std::string& scope, const std::string& topic,
+                                      const TopicConfig& config) = 0;
     // Returns the exact name of the topic that the stream is, or an empty name for another stream.
-    virtual Result<std::string> topic_name(const StreamName& /*stream*/) { return std::string{}; }
+    virtual Result<std::string> topic_name(const StreamName& stream) = 0;
     // Changes all of these settings, or none. kFailedPrecondition: the stream is sealed, or no topic.
-    virtual Result<void> change_topic_settings(const StreamName& /*stream*/, const TopicSettingChanges& /*changes*/) {
-        return Error{ErrorCode::kUnsupported, "this StreamManager does not implement change_topic_settings()"};
-    }
+    virtual Result<void> change_topic_settings(const StreamName& stream, const TopicSettingChanges& changes) = 0;
     // Makes the stream a topic with its whole history, or gives a topic more partitions. Neither can be undone.
     // With `only_plan`, nothing changes. Errors: kInvalidArgument (the topic has more); kFailedPrecondition (so many do
     // not fit the stream, or it has open transactions for 30 seconds).
-    virtual Result<PartitionChange> set_partitions(const StreamName& /*stream*/, std::int32_t /*partitions*/,
-                                                   bool /*only_plan*/ = false) {
-        return Error{ErrorCode::kUnsupported, "this StreamManager does not implement set_partitions()"};
-    }
+    virtual Result<PartitionChange> set_partitions(const StreamName& stream, std::int32_t partitions,
+                                                   bool only_plan = false) = 0;
     // Like StreamName::parse(), but also takes a topic's own name, such as "kafka/web_orders". Only a name with '_'
     // costs a call. kInvalidArgument: no topic has exactly that name.
-    virtual Result<StreamName> resolve(const std::string& name) { return StreamName::parse(name); }
+    virtual Result<StreamName> resolve(const std::string& name) = 0;
     // Like update_configuration(), but keeps whatever `change` leaves alone, even if others update it at the same time.
-    virtual Result<void> change_configuration(const StreamName& /*stream*/, const ConfigChange& /*change*/) {
-        return Error{ErrorCode::kUnsupported, "this StreamManager does not implement change_configuration()"};
-    }
+    virtual Result<void> change_configuration(const StreamName& stream, const ConfigChange& change) = 0;
 };
 
 }  // namespace millrace

@@ -79,8 +79,8 @@ public:
     virtual Result<TransactionStatus> status() = 0;
 
     // The forms that do not wait. Keep the transaction until they have ended.
-    virtual void commit_async(Completion<void> done) { done(commit()); }
-    virtual void abort_async(Completion<void> done) { done(abort()); }
+    virtual void commit_async(Completion<void> done) = 0;
+    virtual void abort_async(Completion<void> done) = 0;
 
 private:
     virtual Result<void> commit_at(std::optional<std::int64_t> time) = 0;
@@ -101,7 +101,7 @@ public:
     virtual Result<TransactionStatus> status(TransactionId id) = 0;
 
     // Like begin(), but does not wait.
-    virtual void begin_async(Completion<std::unique_ptr<Transaction>> done) { done(begin()); }
+    virtual void begin_async(Completion<std::unique_ptr<Transaction>> done) = 0;
 };
 
 }  // namespace millrace
