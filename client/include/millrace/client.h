@@ -29,6 +29,22 @@
 #include "millrace/table.h"
 #include "millrace/transaction.h"
 
+// The client's calls pass strings and containers, but no name that a program links shows their layout. So the entry
+// points have the layout in their names, and a program with another one fails to link, instead of crashing.
+#if defined(_LIBCPP_ABI_VERSION) && _LIBCPP_ABI_VERSION > 1
+#define MR_ABI_TAG [[gnu::abi_tag("libcxx_abi_2")]]
+#elif defined(_LIBCPP_VERSION)
+#define MR_ABI_TAG [[gnu::abi_tag("libcxx")]]
+#elif defined(_GLIBCXX_DEBUG) && _GLIBCXX_USE_CXX11_ABI
+#define MR_ABI_TAG [[gnu::abi_tag("libstdcxx_debug")]]
+#elif defined(_GLIBCXX_DEBUG)
+#define MR_ABI_TAG [[gnu::abi_tag("libstdcxx_debug_old_abi")]]
+#elif _GLIBCXX_USE_CXX11_ABI
+#define MR_ABI_TAG [[gnu::abi_tag("libstdcxx")]]
+#else
+#define MR_ABI_TAG [[gnu::abi_tag("libstdcxx_old_abi")]]
+#endif
+
 namespace millrace {
 
 enum class LogLevel : std::uint8_t { kDebug, kInfo, kWarn, kError };
@@ -57,7 +73,7 @@ struct ClientOptions {
 class Client {
 public:
     // Checks the options and reads the TLS files (kInvalidArgument); connects only when first used.
-    static Result<std::unique_ptr<Client>> create(ClientOptions options);
+    MR_ABI_TAG static Result<std::unique_ptr<Client>> create(ClientOptions options);
 
     // Ends the writers and transactions that still exist, as their destructors would; later calls on them fail. Destroy
     // all other objects of this client first.

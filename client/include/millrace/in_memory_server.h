@@ -18,7 +18,7 @@ namespace millrace {
 class InMemoryServer {
 public:
     // Returns an empty server that is ready. Servers share nothing. `log` receives the server's lines, on its thread.
-    static Result<std::unique_ptr<InMemoryServer>> create(decltype(ClientOptions::log) log = {});
+    MR_ABI_TAG static Result<std::unique_ptr<InMemoryServer>> create(decltype(ClientOptions::log) log = {});
 
     // Its clients may outlive it, and then find it stopped.
     virtual ~InMemoryServer() = default;

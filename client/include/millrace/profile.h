@@ -13,6 +13,6 @@ namespace millrace {
 // Returns the controller, time limits, credentials and TLS settings in the file. Relative paths start at the profile's
 // directory. Unlike the command line, this reads no variable but HOME, and does not check the modes of the files.
 // Errors: kNotFound, kPermissionDenied, kTooLarge, kIo, kInvalidArgument (names the line).
-Result<ClientOptions> load_profile(const std::string& path);
+MR_ABI_TAG Result<ClientOptions> load_profile(const std::string& path);
 
 }  // namespace millrace
