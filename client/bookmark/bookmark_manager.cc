@@ -20,6 +20,7 @@ public:
 
 private:
     ClientCore& client_;
+    const std::shared_ptr<void> client_owner_ = client_.owner.lock();
     const std::shared_ptr<BookmarkCore> core_;
 };
 

@@ -12,17 +12,30 @@
 
 namespace millrace::client {
 
-// Runs object->close() on the client's thread. Waits for it, unless the caller is a callback on that thread.
-template <class Object>
-void close_at_home(ClientCore& client, const std::shared_ptr<Object>& object) {
-    if (client.home.is_here()) {
-        client.gate.spawn(client.runtime.executor, [object]() -> Task<void> { co_await object->close(); });
-        return;
-    }
-    (void)block_on<void>(client.home, [object]() -> Task<Result<void>> {
-        co_await object->close();
+// Runs the task that ends an object's background work, and returns at once. The client's destructor waits for the task.
+// An object may outlive its client, and then the task keeps the client's thread alive instead.
+inline void end_in_background(ClientCore& client, UniqueFunction<Task<void>()> end) {
+    spawn(client.runtime.executor,
+          [&gate = client.gate, owner = client.owner.lock(), end = std::move(end)]() mutable -> Task<void> {
+              const Result<Gate::Pass> pass = gate.enter();
+              if (pass) owner.reset();
+              co_await end();
+              end = nullptr;
+          });
+}
+
+// Like end_in_background(), but waits for the task, unless the caller is a callback on the client's thread.
+inline void end_at_home(ClientCore& client, UniqueFunction<Task<void>()> end) {
+    if (client.home.is_here()) return end_in_background(client, std::move(end));
+    (void)block_on<void>(client.home, [&end]() -> Task<Result<void>> {
+        co_await end();
         co_return ok();
     });
+}
+
+template <class Object>
+void close_at_home(ClientCore& client, const std::shared_ptr<Object>& object) {
+    end_at_home(client, [object]() -> Task<void> { co_await object->close(); });
 }
 
 // Like block_on(), but returns at once. So `start` must own what it uses.

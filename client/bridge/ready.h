@@ -3,6 +3,8 @@
 // The plumbing of when_ready(). Any thread.
 #pragma once
 
+#include <vector>
+
 #include "client/bridge/blocking_call.h"
 #include "millrace/callbacks.h"
 
@@ -14,10 +16,25 @@ inline Ready posted(const Home& home, Ready ready) {
     return [executor = home.executor, ready = std::move(ready)] { post(executor, ready); };
 }
 
-// Runs the callback in `slot`, if there is one, and puts `next` there.
-inline void fire(Ready& slot, Ready next = {}) {
-    if (slot) slot();
-    slot = std::move(next);
+inline void fire(const Ready& ready) {
+    if (ready) ready();
 }
+
+// The callbacks that wait for one object. Its mutex guards them.
+class ReadyList {
+public:
+    // An empty callback fires the others.
+    void add(Ready ready) {
+        if (!ready) return fire();
+        waiting_.push_back(std::move(ready));
+    }
+    void fire() {
+        for (const Ready& ready : waiting_) ready();
+        waiting_.clear();
+    }
+
+private:
+    std::vector<Ready> waiting_;
+};
 
 }  // namespace millrace::client

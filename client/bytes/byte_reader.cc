@@ -130,6 +130,7 @@ private:
     }
 
     ClientCore& client_;
+    const std::shared_ptr<void> client_owner_ = client_.owner.lock();
     const std::shared_ptr<BytePrefetcher> prefetcher_;
     std::int64_t offset_ = 0;
     Bytes piece_;  // starts at offset_

@@ -22,15 +22,9 @@ public:
         : client_{client}, member_{std::move(member)}, options_{std::move(options)}, with_bookmark_{with_bookmark} {}
 
     ~GroupReaderFace() override {
+        end_awaits();
         member_->inbox().when_ready({}, false);
-        if (closed_) return;
-        if (client_.home.is_here()) {
-            // A callback cannot wait for the client's thread.
-            client_.gate.spawn(client_.runtime.executor,
-                               [member = member_]() -> Task<void> { (void)co_await member->leave(); });
-        } else {
-            (void)block_on<void>(client_.home, [this] { return member_->leave(); });
-        }
+        if (!closed_) end_at_home(client_, [member = member_]() -> Task<void> { (void)co_await member->leave(); });
     }
 
     Result<Next> next(std::chrono::milliseconds timeout) override {
@@ -74,8 +68,12 @@ public:
     }
     void close_async(Completion<void> done) override {
         Result<Call> leave = closed_ ? Result<Call>{closed_error()} : begin_close();
-        if (leave) closed_ = closed_error();
-        start(std::move(leave), std::move(done));
+        if (!leave) return start(std::move(leave), std::move(done));
+        closed_ = closed_error();
+        end_in_background(client_, [leave = std::move(*leave), done = std::move(done)]() mutable -> Task<void> {
+            Result<void> left = co_await leave();
+            if (done) done(std::move(left));
+        });
     }
 
     void finish(const Next& event) override {
@@ -180,6 +178,7 @@ private:
     }
 
     ClientCore& client_;
+    const std::shared_ptr<void> client_owner_ = client_.owner.lock();
     const std::shared_ptr<group::Member> member_;
     const GroupReaderOptions options_;
     const bool with_bookmark_;

@@ -12,7 +12,7 @@ namespace millrace::client::group {
 
 void Inbox::notify() {
     if (!std::exchange(changed_, true)) condition_.notify_all();
-    fire(ready_);
+    ready_.fire();
 }
 
 void Inbox::purge() {
@@ -336,8 +336,8 @@ void Inbox::interrupt() {
 
 void Inbox::when_ready(Ready ready, bool is_ready) {
     const MutexLock lock{mutex_};
-    fire(ready_, std::move(ready));
-    if (is_ready || changed_) fire(ready_);
+    ready_.add(std::move(ready));
+    if (is_ready || changed_) ready_.fire();
 }
 
 ReaderStats Inbox::stats() {

@@ -137,7 +137,7 @@ private:
     ConditionVariable condition_;
     bool changed_ MR_GUARDED_BY(mutex_) = false;
     bool is_interrupted_ MR_GUARDED_BY(mutex_) = false;
-    Ready ready_ MR_GUARDED_BY(mutex_);
+    ReadyList ready_ MR_GUARDED_BY(mutex_);
     bool may_have_moves_ MR_GUARDED_BY(mutex_) = false;
     std::vector<std::shared_ptr<Lane>> lost_lanes_ MR_GUARDED_BY(mutex_);  // dropped, although announced
     std::map<Segment, std::shared_ptr<Lane>> lanes_ MR_GUARDED_BY(mutex_);

@@ -109,6 +109,7 @@ private:
     }
 
     ClientCore& client_;
+    const std::shared_ptr<void> client_owner_ = client_.owner.lock();
     const std::shared_ptr<WorkerCore> core_;
     std::optional<Error> failure_;
     bool is_truncation_ = false;  // the last error

@@ -54,6 +54,8 @@ set(MILLRACE_BUNDLED libabsl-dev libboost1.*[0-9]-dev libc-ares-dev libfmt-dev l
 # installed as one family below millrace/.
 set(public_headers
   client/include/millrace/asio.h
+  client/include/millrace/asio_race.h
+  client/include/millrace/asio_waits.h
   client/include/millrace/batch.h
   client/include/millrace/bookmark.h
   client/include/millrace/byte_stream.h

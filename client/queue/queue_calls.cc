@@ -164,6 +164,7 @@ Queue::Round to_round(QueueReply whole) {
 class QueueFace final : public Queue, public KeptAfterFork<QueueFace> {
 public:
     QueueFace(ClientCore& client, GroupName group) : client_{client}, group_{std::move(group)} {}
+    ~QueueFace() override { end_awaits(); }
 
     Result<std::vector<QueueRecord>> take(int limit, std::chrono::milliseconds wait) override {
         MR_TRY(Round round, settle_and_take({}, limit, wait));
@@ -184,9 +185,10 @@ public:
         return to_round(std::move(reply));
     }
 
-    void take_async(int limit, std::chrono::milliseconds wait, Completion<std::vector<QueueRecord>> done) override {
+    void take_while(int limit, std::chrono::milliseconds wait, std::function<bool(bool locks)> goes_on,
+                    Completion<std::vector<QueueRecord>> done) override {
         auto ask = [&client = client_, group = group_,
-                    take = plan(limit, wait, {})]() -> Task<Result<std::vector<QueueRecord>>> {
+                    take = plan(limit, wait, {}, std::move(goes_on))]() -> Task<Result<std::vector<QueueRecord>>> {
             MR_CO_TRY(QueueReply reply, co_await take_from_group(client, group, take));
             co_return to_round(std::move(reply)).records;
         };
@@ -209,9 +211,11 @@ private:
         std::atomic<std::uint64_t> noticed = 0;
     };
 
-    QueueTake plan(int limit, std::chrono::milliseconds wait, std::span<const Settlement> settlements) const {
-        const auto goes_on = [&gate = client_.gate, interrupts = interrupts_,
+    QueueTake plan(int limit, std::chrono::milliseconds wait, std::span<const Settlement> settlements,
+                   std::function<bool(bool locks)> is_wanted = {}) const {
+        const auto goes_on = [&gate = client_.gate, interrupts = interrupts_, is_wanted = std::move(is_wanted),
                               before = interrupts_->noticed.load()](bool takes) -> Task<Result<bool>> {
+            if (is_wanted && !is_wanted(takes)) co_return false;
             if (takes) co_return true;
             const std::uint64_t count = interrupts->sent;
             if (count != before) interrupts->noticed = count;
@@ -221,6 +225,7 @@ private:
     }
 
     ClientCore& client_;
+    const std::shared_ptr<void> client_owner_ = client_.owner.lock();
     const GroupName group_;
     const std::shared_ptr<Interrupts> interrupts_ = std::make_shared<Interrupts>();
 };

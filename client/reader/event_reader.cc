@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "client/bridge/home_object.h"
 #include "client/group/frontier.h"
 #include "client/reader/consumer.h"
 
@@ -21,16 +22,9 @@ public:
           consumer_{core_->handover(), core_->start_position(), [this] { resume(); }} {}
 
     ~EventReaderFace() override {
+        end_awaits();
         core_->handover().when_ready({}, false);
-        if (client_.home.is_here()) {
-            // A callback cannot block, so stop in the background.
-            client_.gate.spawn(client_.runtime.executor, [core = core_]() -> Task<void> { co_await core->stop(); });
-            return;
-        }
-        (void)block_on<bool>(client_.home, [core = core_]() -> Task<Result<bool>> {
-            co_await core->stop();
-            co_return true;
-        });
+        end_at_home(client_, [core = core_] { return core->stop(); });
     }
 
     Result<Next> next(std::chrono::milliseconds timeout) override {
@@ -85,6 +79,7 @@ private:
     }
 
     ClientCore& client_;
+    const std::shared_ptr<void> client_owner_ = client_.owner.lock();
     const std::shared_ptr<ReaderCore> core_;
     mutable Mutex mutex_;
     Consumer consumer_ MR_GUARDED_BY(mutex_);

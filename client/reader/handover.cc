@@ -14,7 +14,7 @@ void Handover::push(Handed item) {
         }
         items_.push_back(std::move(item));
         if (waiting_) filled_.notify_all();
-        fire(ready_);
+        ready_.fire();
     }
     if (arrived_) arrived_();
 }
@@ -55,8 +55,8 @@ bool Handover::take_interrupt() {
 
 void Handover::when_ready(Ready ready, bool is_ready) {
     const MutexLock lock{mutex_};
-    fire(ready_, std::move(ready));
-    if (is_ready || !items_.empty()) fire(ready_);
+    ready_.add(std::move(ready));
+    if (is_ready || !items_.empty()) ready_.fire();
 }
 
 std::size_t Handover::buffered_bytes() {

@@ -75,7 +75,7 @@ private:
     ConditionVariable filled_;
     bool waiting_ MR_GUARDED_BY(mutex_) = false;
     bool is_interrupted_ MR_GUARDED_BY(mutex_) = false;
-    Ready ready_ MR_GUARDED_BY(mutex_);
+    ReadyList ready_ MR_GUARDED_BY(mutex_);
     std::size_t bytes_ MR_GUARDED_BY(mutex_) = 0;
     std::deque<Handed> items_ MR_GUARDED_BY(mutex_);
 };

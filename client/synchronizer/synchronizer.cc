@@ -104,6 +104,7 @@ private:
     }
 
     ClientCore& client_;
+    const std::shared_ptr<void> client_owner_ = client_.owner.lock();
     const std::shared_ptr<StateLog> log_;
     SharedState& state_;
     Result<void> intact_ = ok();  // an error once the state has missed a record

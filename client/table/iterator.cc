@@ -25,7 +25,8 @@ std::string key_after(std::string key) {
 class MergingIterator final : public TableIterator {
 public:
     MergingIterator(std::shared_ptr<TableCore> core, std::vector<Span> spans, bool keys_only)
-        : core_{std::move(core)},
+        : client_owner_{core->client().owner.lock()},
+          core_{std::move(core)},
           keys_only_{keys_only},
           page_entries_max_{std::clamp(8192 / static_cast<std::int32_t>(spans.size() + 1), 4, 1024)} {
         for (Span& span : spans) drained_.push_back(std::make_unique<Cursor>(Cursor{std::move(span), {}}));
@@ -92,6 +93,7 @@ private:
         co_return ok();
     }
 
+    const std::shared_ptr<void> client_owner_;
     const std::shared_ptr<TableCore> core_;
     const bool keys_only_;
     const std::int32_t page_entries_max_;

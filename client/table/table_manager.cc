@@ -66,7 +66,8 @@ public:
     using Found = std::optional<TableEntry>;
     using Versions = std::vector<TableVersion>;
 
-    explicit OpenTable(std::shared_ptr<TableCore> core) : core_{std::move(core)} {}
+    explicit OpenTable(std::shared_ptr<TableCore> core)
+        : client_owner_{core->client().owner.lock()}, core_{std::move(core)} {}
     ~OpenTable() override {
         in_flight_->close();
         if (!core_->home().is_here()) in_flight_->wait();
@@ -152,6 +153,7 @@ private:
         });
     }
 
+    const std::shared_ptr<void> client_owner_;
     const std::shared_ptr<TableCore> core_;
     const std::shared_ptr<Batcher> batcher_ = std::make_shared<Batcher>(core_);
     const std::shared_ptr<InFlight> in_flight_ = std::make_shared<InFlight>();

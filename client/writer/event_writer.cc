@@ -23,7 +23,10 @@ public:
         client_.drains.add(drain_);
     }
 
-    ~EventWriterFace() override { client_.drains.finish(drain_); }
+    ~EventWriterFace() override {
+        end_awaits();
+        client_.drains.finish(drain_);
+    }
 
     Result<void> write(std::string_view routing_key, std::string_view payload, Acknowledged acknowledged) override {
         prepare_write(routing_key.size() + payload.size());

@@ -207,8 +207,8 @@ Result<void> Staging::wait_flushed(std::uint64_t flush, std::optional<std::chron
 
 void Staging::when_ready(Ready ready) {
     const MutexLock lock{mutex_};
-    fire(ready_, std::move(ready));
-    if (!is_full()) fire(ready_);
+    ready_.add(std::move(ready));
+    if (!is_full()) ready_.fire();
 }
 
 std::optional<Error> Staging::failure() {
@@ -286,7 +286,7 @@ Staging::Waiters Staging::settle_locking(Blocks& blocks, bool acknowledged) {
             spare_.push_back(std::move(block));
         }
     }
-    if (ready_ && !is_full()) fire(ready_);
+    if (!is_full()) ready_.fire();
     return {waiting_for_space_ > 0 && outstanding_bytes_ < memory_bytes_, waiting_for_flush_ > 0 && ends_generation};
 }
 
@@ -352,14 +352,14 @@ std::vector<SegmentRange> Staging::replace(SegmentId sealed, Blocks unacknowledg
 void Staging::refuse(Error error) {
     const MutexLock lock{mutex_};
     if (!refusal_) refusal_.emplace(std::move(error));
-    fire(ready_);
+    ready_.fire();
     space_.notify_all();
 }
 
 void Staging::fail(Error error) {
     const MutexLock lock{mutex_};
     if (!failure_) failure_.emplace(std::move(error));
-    fire(ready_);
+    ready_.fire();
     space_.notify_all();
     settled_.notify_all();
 }

@@ -152,7 +152,7 @@ private:
     Mutex mutex_;
     ConditionVariable space_;
     ConditionVariable settled_;
-    Ready ready_ MR_GUARDED_BY(mutex_);
+    ReadyList ready_ MR_GUARDED_BY(mutex_);
     std::size_t waiting_for_space_ MR_GUARDED_BY(mutex_) = 0;
     std::size_t waiting_for_flush_ MR_GUARDED_BY(mutex_) = 0;
     // The routing table, sorted by the upper bound of each key range. A key belongs to the first entry whose bound is

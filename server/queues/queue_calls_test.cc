@@ -4,7 +4,6 @@
 #include <set>
 
 #include "client/queue/queue_calls.h"
-#include "millrace/asio.h"
 #include "proto/controller/queue_calls.h"
 #include "proto/records/queue_calls.pb.h"
 #include "server/kafka/testing/rig/sharer.h"
@@ -125,6 +124,17 @@ protected:
     static DeleteTopicsRequest delete_topic() { return {.timeout_ms = 600'000, .topics = {{"t"}}}; }
 
     // Runs a coroutine that takes the C++ client's queue.
+    template <class T>
+    static Task<Result<T>> result_of(std::function<void(Completion<T>)> start) {
+        std::optional<Result<T>> result;
+        Signal ended;
+        start([&](Result<T> value) {
+            result = std::move(value);
+            ended.notify_all();
+        });
+        while (!result) co_await ended.wait();
+        co_return std::move(*result);
+    }
     void with_queue(std::function<Task<void>(Queue&)> work) {
         StreamClient{world_, client_node_}
             .run([&](client::ClientCore& core) -> Task<Result<void>> {
@@ -216,21 +226,25 @@ TEST_F(WorkerCalls, GiveEachRecordOfARunItsOwnReceiptAndOutcome) {
     produce(*client_, "t", batch_of(values));
     with_queue([&](Queue& queue) -> Task<void> {
         std::vector<Queue::Settlement> all;
-        const auto records = co_await millrace::asio::take(queue, 120, 5s);
+        const auto records =
+            co_await result_of<std::vector<QueueRecord>>([&](auto done) { queue.take_async(120, 5s, done); });
         for (const QueueRecord& record : records.value()) {
             EXPECT_EQ(record.offset, std::ssize(all));
             EXPECT_EQ(as_text(record.event.payload), values.at(all.size()));
             EXPECT_THAT(record.receipt, HasSubstr("1:t:0:" + values.at(all.size()) + ":"));
             all.push_back({record.receipt});
         }
+        const auto settle = [&queue](const std::vector<Queue::Settlement>& some) {
+            return result_of<std::vector<Queue::Outcome>>([&](auto done) { queue.settle_async(some, 5s, done); });
+        };
         std::vector<Queue::Outcome> expected(120, Queue::Outcome::kDone);
         all.at(10).verdict = all.at(11).verdict = Queue::Verdict::kRelease;
         for (const std::size_t early : {0u, 100u}) {
             const std::vector<Queue::Settlement> one{all.at(early)};
-            EXPECT_THAT((co_await millrace::asio::settle(queue, one, 5s)).value(), ElementsAre(Queue::Outcome::kDone));
+            EXPECT_THAT((co_await settle(one)).value(), ElementsAre(Queue::Outcome::kDone));
             expected[early] = Queue::Outcome::kLost;
         }
-        EXPECT_EQ((co_await millrace::asio::settle(queue, all, 5s)).value(), expected);
+        EXPECT_EQ((co_await settle(all)).value(), expected);
     });
     produce(*client_, "t", batch_of({"n1"}));
     EXPECT_THAT(take(), ::testing::IsSupersetOf({"10#2", "11#2"}));

@@ -43,8 +43,8 @@ CONTROLLER_ORDER = (
 EXCEPTIONS = {
     ("common/cluster/records.h", "proto/records/cluster.pb.h"),
     ("common/load/rates.cc", "proto/records/overview.pb.h"),
-    # Only programs that use Asio anyway include this header.
-    ("client/include/millrace/asio.h", "boost"),
+    # Only programs that use Asio anyway include these headers.
+    *((f"client/include/millrace/{name}.h", "boost") for name in ("asio", "asio_race", "asio_waits")),
 }
 
 # Headers of libraries and of the kernel: (header pattern, paths that may include it). Tests may include all of them.
@@ -94,7 +94,7 @@ OUTSIDE = [
             "common/runtime/",
             "common/rpc/grpc/socket_stream.cc",
             "tests/sim/",
-            "client/include/millrace/asio.h",
+            "client/include/millrace/asio",
             "client/examples/",
         ),
     ),

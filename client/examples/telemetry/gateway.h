@@ -18,9 +18,9 @@ namespace net = boost::asio;
 
 class Gateway {
 public:
-    // Listens on this machine. The loop must outlive the writer, which calls back into it until it is closed.
+    // Listens on this machine.
     Gateway(net::io_context& loop, millrace::EventWriter& writer, net::ip::port_type port)
-        : writer_{writer}, acceptor_{loop, {net::ip::address_v4::loopback(), port}}, turn_{loop, kNever} {
+        : writer_{writer}, acceptor_{loop, {net::ip::address_v4::loopback(), port}} {
         net::co_spawn(loop, accept_all(), net::detached);
     }
 
@@ -41,7 +41,6 @@ private:
         long readings = 0;
     };
     static constexpr std::size_t kLineBytesMax = 64 * 1024;
-    static constexpr auto kNever = net::steady_timer::time_point::max();
     static constexpr auto kNoThrow = net::as_tuple(net::use_awaitable);
 
     net::awaitable<void> accept_all() {
@@ -87,29 +86,18 @@ private:
             if (reading.ends_with('\r')) reading.pop_back();
             if (reading.empty()) continue;
             if (!is_machine(machine_of(reading))) co_return ", and the next line does not begin with a machine's name";
-            const millrace::Result<void> written = co_await write(std::move(reading));
+            // While the writer is full, the connection is not read, so TCP slows its sender down.
+            const millrace::Result<void> written =
+                co_await millrace::asio::write(writer_, machine_of(reading), reading);
             if (!written) co_return ", and then: " + written.error().to_string();
             ++connection.readings;
         }
         co_return "";
     }
 
-    // While the writer is full, no connection is read, so TCP slows the senders down. A writer has one callback for
-    // when it is ready, so the connections take turns.
-    millrace::asio::Awaitable<void> write(std::string reading) {
-        while (is_writing_) co_await turn_.async_wait(kNoThrow);
-        is_writing_ = true;
-        millrace::Result<void> written = co_await millrace::asio::write(writer_, machine_of(reading), reading);
-        is_writing_ = false;
-        turn_.cancel_one();
-        co_return written;
-    }
-
     millrace::EventWriter& writer_;
     net::ip::tcp::acceptor acceptor_;
     std::list<Connection> connections_;
-    net::steady_timer turn_;  // never expires; cancelling it wakes a connection
-    bool is_writing_ = false;
 };
 
 }  // namespace telemetry

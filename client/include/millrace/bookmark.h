@@ -27,7 +27,7 @@ struct BookmarkName {
 };
 
 // The right to move a bookmark. It ends when any program opens the bookmark again.
-// Only one thread may use it at a time. It must not outlive its client.
+// Only one thread may use it at a time.
 class Bookmark {
 public:
     virtual ~Bookmark() = default;

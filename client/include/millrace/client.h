@@ -75,8 +75,8 @@ public:
     // Checks the options and reads the TLS files (kInvalidArgument); connects only when first used.
     MR_ABI_TAG static Result<std::unique_ptr<Client>> create(ClientOptions options);
 
-    // Ends the writers and transactions that still exist, as their destructors would; later calls on them fail. Destroy
-    // all other objects of this client first.
+    // Ends the writers and transactions that still exist, as their destructors would; later calls on them fail. The
+    // other objects that the program owns may outlive the client too, and their calls fail once they need a server.
     virtual ~Client() = default;
 
     virtual StreamManager& streams() = 0;

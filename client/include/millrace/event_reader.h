@@ -79,7 +79,7 @@ struct ReaderStats {
 };
 
 // The calls that an EventReader and a GroupReader share.
-class ReaderBase {
+class ReaderBase : public AwaitableObject {
 public:
     virtual ~ReaderBase() = default;
 

@@ -32,7 +32,7 @@ struct WriterOptions {
     std::chrono::milliseconds wait_timeout{0};
 };
 
-class EventWriter {
+class EventWriter : public AwaitableObject {
 public:
     // The writer calls this once per accepted event, on the client's thread, in order per routing key. It must not
     // block. It may call write() (which then never waits), but not write_and_wait(), flush() or close().

@@ -59,7 +59,7 @@ struct StateOptions {
 };
 
 // A member of a reader group that runs the handler. Only one thread may use it at a time.
-class StateWorker {
+class StateWorker : public AwaitableObject {
 public:
     // Without close(), the group repeats the events since the last commit.
     virtual ~StateWorker() = default;

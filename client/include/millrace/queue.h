@@ -6,6 +6,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -27,7 +28,7 @@ struct QueueRecord {
     std::int32_t delivery_limit = 0;    // the record dies if this delivery is released; 0: it never does
 };
 
-class Queue {
+class Queue : public AwaitableObject {
 public:
     enum class Verdict : std::uint8_t {
         kAccept = 1,  // the work is done
@@ -52,7 +53,7 @@ public:
         std::vector<QueueRecord> records{};
     };
 
-    // Destroy it before its client. That releases no lock.
+    // Releases no lock.
     virtual ~Queue() = default;
 
     // Locks up to `limit` records, which is 1 to 1,000. Returns none if none became ready within `wait`.
@@ -68,7 +69,13 @@ public:
                                           std::chrono::milliseconds wait) = 0;
 
     // These return at once, and may outlive the queue. A take that still waits ends within a second of the client.
-    virtual void take_async(int limit, std::chrono::milliseconds wait, Completion<std::vector<QueueRecord>> done) = 0;
+    void take_async(int limit, std::chrono::milliseconds wait, Completion<std::vector<QueueRecord>> done) {
+        take_while(limit, wait, {}, std::move(done));
+    }
+    // The client's thread calls `goes_on` with true before each attempt to lock records, and with false before each
+    // wait, which locks nothing and lasts up to a second. The take ends without records if that returns false.
+    virtual void take_while(int limit, std::chrono::milliseconds wait, std::function<bool(bool locks)> goes_on,
+                            Completion<std::vector<QueueRecord>> done) = 0;
     virtual void settle_async(std::vector<Settlement> settlements, std::chrono::milliseconds timeout,
                               Completion<std::vector<Outcome>> done) = 0;
     // Makes the takes that wait now, or else the following one, return without records within a second.

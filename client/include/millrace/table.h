@@ -141,7 +141,6 @@ public:
     virtual Result<std::vector<TableVersion>> put_all(const std::vector<TablePut>& batch) = 0;
     virtual Result<void> remove_all(const std::vector<TableRemoval>& batch) = 0;
 
-    // Destroy the iterator before the client.
     virtual Result<std::unique_ptr<TableIterator>> scan(const TableScan& scan = {}) = 0;
     // The number of entries.
     virtual Result<std::uint64_t> size() = 0;
@@ -167,7 +166,6 @@ public:
     // Returns false if the table already existed; it keeps its configuration.
     virtual Result<bool> create(const TableName& table, const TableConfig& config = {}) = 0;
     virtual Result<std::vector<std::string>> list(const std::string& scope) = 0;  // sorted
-    // Destroy the table object before the client.
     virtual Result<std::unique_ptr<Table>> open(const TableName& table, TableOptions options = {}) = 0;
     // Deletes the table with all its entries.
     virtual Result<void> remove(const TableName& table) = 0;
