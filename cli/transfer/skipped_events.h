@@ -13,20 +13,21 @@ public:
     // `is_from_oldest`: the read asks for the oldest remaining events, or those since a time, and not for a position.
     SkippedEvents(const CommandLine& line, bool is_from_oldest) : line_{line}, has_start_{!is_from_oldest} {}
 
-    // Before its first event, a truncation only moves the start of such a read. Call this at each event, and when a
-    // follower has waited for one.
+    // Before its first event, a deletion only moves the start of such a read, but a loss counts all the same. Call this
+    // at each event, and when a follower has waited for one.
     void fix_start() { has_start_ = true; }
 
     void note(const Error& truncation) {
-        is_loss_ = truncation.detail().contains(wire::kLossNote);
+        const bool is_loss = truncation.detail().contains(wire::kLossNote);
         remark(line_,
-               truncation.detail() + (is_loss_ ? "; continuing there" : "; continuing at the oldest remaining event"));
+               truncation.detail() + (is_loss ? "; continuing there" : "; continuing at the oldest remaining event"));
+        has_lost_ |= is_loss;
         has_skipped_ = has_start_;
     }
 
     Result<void> outcome() const {
+        if (has_lost_) return Error{ErrorCode::kTruncated, "the output lacks lost events, and no read can return them"};
         if (!has_skipped_) return ok();
-        if (is_loss_) return Error{ErrorCode::kTruncated, "the output lacks lost events, and no read can return them"};
         return Error{ErrorCode::kTruncated,
                      "the output may lack events that were deleted before this command read them. Read more often, or "
                      "keep events longer"};
@@ -36,7 +37,7 @@ private:
     const CommandLine& line_;
     bool has_start_;
     bool has_skipped_ = false;
-    bool is_loss_ = false;  // of the last gap
+    bool has_lost_ = false;
 };
 
 }  // namespace millrace::cli

@@ -69,12 +69,11 @@ class RotCase(KafkaCase):
         for name in ("stream", "topic"):
             parts = [lines_of(name, window) for window in range(4)]
             kept = [line for part in parts if part[0] not in lost for line in part]
-            # A loss before the first event is like a truncation, which a new reader does not count.
-            has_hole = kept != [line for part in parts for line in part][80 - len(kept) :]
+            code = int(len(kept) < 80)
             read = run("read", f"kafka/{name}", controller=self.controller)
             self.assertEqual((read.out.split(), "accepted the loss" in read.err), (kept, len(kept) < 80))
             of_group = run("read", f"kafka/{name}", "--group", f"of-{name}", controller=self.controller)
-            self.assertEqual((of_group.out.split(), of_group.code, read.code), (kept, int(has_hole), int(has_hole)))
+            self.assertEqual((of_group.out.split(), of_group.code, read.code), (kept, code, code))
             route = f"/api/v1/streams/kafka/{name}/page?from="
             pages = [json.loads(server.get(route + "head")[1])]
             while not pages[-1]["at_tail"] and len(pages) < 100:
@@ -231,14 +230,23 @@ class StandaloneTest(RotCase):
         self.assertRegex(health, "segment kafka/topic/.*'millrace storage accept-loss', which lists the lost events")
         self.assertIn(b"offsets 20 to 40", run("storage", "accept-loss", controller=self.controller).out)
 
-    def test_a_read_tells_an_accepted_loss_from_a_deletion(self) -> None:
-        self.damage_the_topic()
+    def test_every_read_fails_after_a_loss_at_the_head(self) -> None:
+        self.running.kill()
+        for text in (b"stream-0-0", b"topic-0-0"):
+            flip(self.objects(text)[0], text)
         self.running.start()
         self.accept()
-        for options in ((), ("--group", "g")):
-            read = run("read", "kafka/topic", *options, controller=self.controller)
-            self.refused(read, 1, "an operator has accepted the loss", "no read can return them")
-            self.assertNotRegex(read.err, "truncated|oldest|keep events longer")
+        for name in ("stream", "topic"):
+            kept = lines_of(name, 1) + lines_of(name, 2)
+            modes = ("", "--since 1d", "--group of-{}", "--bookmark in-{}", "--last 50", "--segment 0", "-f -n 40")
+            for options in (*modes, "--key k"):
+                with self.subTest(name=name, options=options):
+                    read = run("read", f"kafka/{name}", *options.format(name).split(), controller=self.controller)
+                    self.refused(read, 1, "an operator has accepted the loss", "no read can return them")
+                    self.assertNotRegex(read.err, "truncated|oldest|keep events longer")
+                    self.assertEqual(read.out.split(), [] if (name, options) == ("topic", "--key k") else kept)
+            self.assertEqual(self.cli("read", f"kafka/{name}", "--last", 30).split(), kept[-30:])
+            self.assertEqual(self.cli("read", f"kafka/{name}", "--bookmark", f"in-{name}"), b"")
 
     def test_a_flush_finds_an_emptied_object_and_an_outage_is_no_loss(self) -> None:
         self.running.kill()

@@ -284,7 +284,7 @@ class SweepTest(ServerCase):
                     for stream, lines in self.acknowledged.items():
                         kept = [line for line in lines if stream not in lost or line not in intact]
                         read = self.attempt("read", stream)
-                        self.assertEqual(read.code, int(stream in lost and "lacks lost events" in read.err), read.err)
+                        self.assertEqual(read.code, int("accepted the loss" in read.err), read.err)
                         self.expect(read.out, kept)
                     self.cli("storage", "verify", "--timeout-seconds", "20")
                 finally:
