@@ -15,7 +15,8 @@ void add_write_command(CLI::App& root, CommandLine& line) {
     const auto arguments = std::make_shared<WriteArguments>();
     CLI::App* write = root.add_subcommand("write", "Write the lines of a file, or of stdin, as events");
     write->add_option("SCOPE/STREAM", arguments->stream, "The stream")->required();
-    write->add_option("FILE", arguments->file, "The input file; '-' is stdin")->capture_default_str();
+    CLI::Option* file =
+        write->add_option("FILE", arguments->file, "The input file; '-' is stdin")->capture_default_str();
     CLI::Option* field = write
                              ->add_option("--key-field", arguments->key_field,
                                           "Use the Nth field (from 1, separated by spaces or tabs) as the routing key; "
@@ -105,7 +106,8 @@ void add_write_command(CLI::App& root, CommandLine& line) {
         "With --schema, the command skips blank lines, and stops at the first line that does not fit.\n"
         "With --atomic, readers see nothing before the input ends, and all of it after exit code 0.\n"
         "With --atomic -- PROGRAM ARGUMENTS..., the input is that program's output, and the command commits it\n"
-        "only after status 0. Prefer this to a pipe, which does not show that its producer has failed.\n"
+        "only after status 0. A pipe does not show that its producer has failed, so --atomic takes one only if\n"
+        "you name it as '-'.\n"
         "Examples:\n"
         "  millrace write logs/dpkg /var/log/dpkg.log --key-field 5 --number\n"
         "  millrace write logs/dpkg /var/log/dpkg.log --atomic\n"
@@ -117,7 +119,8 @@ void add_write_command(CLI::App& root, CommandLine& line) {
         "  millrace read logs/dpkg --framing length | millrace write logs/copy --framing length\n"
         "  echo paid | millrace write shop/payments --key ann --header source=till\n"
         "  millrace read shop/payments --framing json | millrace write shop/copy --framing json");
-    write->callback([&line, arguments, regex, key] {
+    write->callback([&line, arguments, file, regex, key] {
+        arguments->has_file = file->count() > 0;
         arguments->has_key_regex = regex->count() > 0;
         arguments->has_key = key->count() > 0;
         line.action = [&line, arguments] { return write_command(line, *arguments); };

@@ -50,6 +50,17 @@ Result<std::unique_ptr<KeyRule>> make_rule(const WriteArguments& arguments) {
     return std::unique_ptr<KeyRule>{};
 }
 
+// The end of a pipe looks the same whether its producer has finished or died.
+Result<void> check_shows_its_end(const CommandLine& line, const WriteArguments& arguments) {
+    const bool accepts_pipe = arguments.has_file && arguments.file == "-";
+    if (!arguments.atomic || !line.program.empty() || accepts_pipe || !is_pipe(arguments.file)) return ok();
+    const std::string command = "millrace write " + arguments.stream + " --atomic";
+    return schema::invalid(
+        "the input is a pipe, so --atomic would commit a part of it if its producer died. Let the command run the "
+        "producer: '" +
+        command + " -- PROGRAM ARGUMENTS...'. To commit whatever arrives on stdin, name it: '" + command + " -'");
+}
+
 // Returns null unless the command names a program.
 Result<std::unique_ptr<ProgramOutput>> find_input_program(const CommandLine& line, const WriteArguments& arguments) {
     if (line.program.empty()) return std::unique_ptr<ProgramOutput>{};
@@ -129,6 +140,7 @@ int write_command(const CommandLine& line, const WriteArguments& arguments) {
     }
     const auto version = parse_schema_version(arguments.schema_version);
     if (!version) return fail_usage(line, version.error());
+    if (const auto checked = check_shows_its_end(line, arguments); !checked) return fail_usage(line, checked.error());
     Descriptor from{kStandardInput, false};
     const auto program = find_input_program(line, arguments);
     if (!program) return fail_usage(line, program.error());

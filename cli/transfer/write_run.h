@@ -20,6 +20,7 @@ namespace millrace::cli {
 struct WriteArguments {
     std::string stream;
     std::string file = "-";
+    bool has_file = false;
     std::string framing = "lines";
     std::uint32_t key_field = 0;  // 0: not given
     std::string key_regex;

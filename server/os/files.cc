@@ -77,6 +77,12 @@ Result<Descriptor> open_for_reading(const std::string& path) {
     return descriptor;
 }
 
+bool is_pipe(const std::string& path) {
+    struct stat about{};
+    const int failed = path == "-" ? ::fstat(kStandardInput, &about) : ::stat(path.c_str(), &about);
+    return failed == 0 && (S_ISFIFO(about.st_mode) || S_ISSOCK(about.st_mode));
+}
+
 Result<std::size_t> read_some(int descriptor, char* into, std::size_t size) {
     while (true) {
         if (stop_requested()) return Error{ErrorCode::kCancelled, "interrupted"};

@@ -44,6 +44,9 @@ private:
 // kNotFound, kPermissionDenied, kIo; names the path.
 Result<Descriptor> open_for_reading(const std::string& path);
 
+// Whether the path names a pipe or a socket; "-" means standard input.
+bool is_pipe(const std::string& path);
+
 // Reads up to `size` bytes; returns 0 at the end. Polls, so it returns kCancelled soon after stop_requested().
 Result<std::size_t> read_some(int descriptor, char* into, std::size_t size);
 

@@ -132,7 +132,7 @@ class Bench:
         repeaters = {
             "table put": Repeater(lambda number: self.run("table", "put", "s/table", f"key{number}", "value")),
             "transaction": Repeater(
-                lambda _: self.run("write", "s/atomic", "--atomic", "--key-field", "1", stdin=KEYED_LINES)
+                lambda _: self.run("write", "s/atomic", "--atomic", "-", "--key-field", "1", stdin=KEYED_LINES)
             ),
         }
         writer = self.start_writer()

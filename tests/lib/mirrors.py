@@ -69,7 +69,7 @@ class MirrorCase(SystemTest):
         """Commits a transaction after a scale."""
         before = self.json(side, "stream", "describe", ORDERS)["epoch"]
         writer = self.start(
-            side, "write", ORDERS, "--key-field", "1", "--atomic", stdin=subprocess.PIPE, stderr=subprocess.DEVNULL
+            side, "write", ORDERS, "--key-field", "1", "--atomic", "-", stdin=subprocess.PIPE, stderr=subprocess.DEVNULL
         )
         # This is more than a pipe holds, so the command has begun its transaction afterwards.
         writer.stdin.write(self.new_lines(20_000))

@@ -80,7 +80,7 @@ class RemedyCase(SystemTest):
     def begin_transaction(self):
         """Returns a writer whose transaction stays open until its input ends, and the transaction's id."""
         pipes = {"stdin": subprocess.PIPE, "stderr": subprocess.PIPE}
-        writer = self.spawn("write", STREAM, "--atomic", "--lease", "10m", **pipes)
+        writer = self.spawn("write", STREAM, "--atomic", "-", "--lease", "10m", **pipes)
         return writer, re.search(r"transaction ([0-9a-f-]{32,})", writer.stderr.readline().decode())[1]
 
     def start_writer(self):

@@ -4,6 +4,7 @@
 import json
 import os
 import signal
+import socket
 import subprocess
 import unittest
 from pathlib import Path
@@ -39,7 +40,7 @@ class AtomicWriteTest(SystemTest):
 
     def begin(self, text, *options):
         """Starts a write whose input stays open. Returns the process and the transaction's id."""
-        command = ("write", "s/t", "--atomic", "--key-field", "1", *options)
+        command = ("write", "s/t", "--atomic", "-", "--key-field", "1", *options)
         writer = spawn(*command, controller=self.store.controller, stdin=subprocess.PIPE, stderr=subprocess.PIPE)
         self.enterContext(writer)
         self.addCleanup(writer.kill)
@@ -56,7 +57,9 @@ class AtomicWriteTest(SystemTest):
 
     def test_empty_and_whole_input(self):
         for count in (0, 3000):
-            result = self.cli("write", "s/t", "--atomic", "--key-field", "1", "--output", "json", stdin=lines(0, count))
+            result = self.cli(
+                "write", "s/t", "--atomic", "-", "--key-field", "1", "--output", "json", stdin=lines(0, count)
+            )
             report = json.loads(self.done(result).out)
             self.expect(lines(0, count))
             self.assertEqual((report["acknowledged_events"], report["status"]), (count, "committed"))
@@ -65,21 +68,39 @@ class AtomicWriteTest(SystemTest):
         self.refused(self.cli("transaction", "abort", "s/t", report["transaction"]), 1, "already committed")
 
     def test_a_failed_report_does_not_hide_the_commit(self):
-        result = self.cli("write", "s/t", "--atomic", "--output", "json", stdin=b"one\n", redirections=">/dev/full")
+        result = self.cli(
+            "write", "s/t", "--atomic", "-", "--output", "json", stdin=b"one\n", redirections=">/dev/full"
+        )
         self.refused(result, 1, "Do not write it again")
         self.expect(b"one\n")
 
     def test_a_stream_with_too_many_segments_is_refused(self):
         self.done(self.cli("stream", "create", "s/wide", "--segments", "4097", "--timeout", str(PATIENCE_S)))
-        self.refused(self.cli("write", "s/wide", "--atomic", stdin=b"one\n"), 1, "more than 4096 segments")
+        self.refused(self.cli("write", "s/wide", "--atomic", "-", stdin=b"one\n"), 1, "more than 4096 segments")
 
     def test_bad_line_in_the_middle(self):
         result = self.cli(
-            "write", "s/t", "--atomic", "--key-regex", r"^key\d+", stdin=lines(0, 3000) + b"bad\n" + lines(0, 9)
+            "write", "s/t", "--atomic", "-", "--key-regex", r"^key\d+", stdin=lines(0, 3000) + b"bad\n" + lines(0, 9)
         )
         self.refused(result, 1, "line 3001 ", "nothing was written", "acknowledged 0 events")
         self.assertIn(self.status(result.err.split()[1]), ("aborting", "aborted"))
         self.expect(b"")
+
+    def test_a_pipe_needs_its_name(self):
+        os.mkfifo(self.path("fifo"))
+        for file in ((), ("/dev/stdin",), ("/dev/fd/0",), (self.path("fifo"),)):
+            refusal = self.cli("write", "s/t", "--atomic", *file, stdin=b"one\ntw")
+            self.refused(refusal, 2, "'millrace write s/t --atomic -- PROGRAM", "'millrace write s/t --atomic -'")
+        ours, theirs = socket.socketpair()
+        with ours, theirs:
+            ours.shutdown(socket.SHUT_WR)
+            writer = spawn("write", "s/t", "--atomic", controller=self.store.controller, stdin=theirs)
+            self.assertEqual(writer.wait(PATIENCE_S), 2)
+        self.expect(b"")
+        Path(self.path("file")).write_bytes(b"one\n")
+        for file in ((), ("/dev/stdin",)):
+            self.done(self.cli("write", "s/t", "--atomic", *file, redirections="< " + self.path("file")))
+        self.expect(b"one\none\n")
 
     def test_the_output_of_a_program_counts_only_after_status_0(self):
         write = ("write", "s/t", "--atomic", "--")
@@ -145,14 +166,14 @@ class AtomicWriteTest(SystemTest):
     def test_refusals(self):
         unknown = "00000000-0000-0000-0000-00000000002a"
         self.refused(self.cli("write", "s/t", "--lease", "20s"), 2, "--atomic")
-        self.refused(self.cli("write", "s/t", "--atomic", "--lease", "1s"), 2, "at least 10s")
-        self.refused(self.cli("write", "s/t", "--atomic", "--lease", "25h"), 1, "lease")
-        self.refused(self.cli("write", "s/none", "--atomic"), 1, "s/none does not exist")
+        self.refused(self.cli("write", "s/t", "--atomic", "-", "--lease", "1s"), 2, "at least 10s")
+        self.refused(self.cli("write", "s/t", "--atomic", "-", "--lease", "25h"), 1, "lease")
+        self.refused(self.cli("write", "s/none", "--atomic", "-"), 1, "s/none does not exist")
         self.refused(self.cli("transaction", "list", "s/none"), 1, "s/none")
         self.refused(self.cli("transaction", "status", "s/t", "17"), 2, "not a transaction id")
         self.refused(self.cli("transaction", "abort", "s/t", unknown), 1, "has no transaction " + unknown)
         self.done(self.cli("stream", "seal", "s/t"))
-        self.refused(self.cli("write", "s/t", "--atomic"), 1, "is sealed")
+        self.refused(self.cli("write", "s/t", "--atomic", "-"), 1, "is sealed")
 
     @tiers.night
     def test_slow_pipe_outlives_the_lease_of_a_killed_client(self):
@@ -166,7 +187,7 @@ class AtomicWriteTest(SystemTest):
     @tiers.night
     def test_largest_event(self):
         text = b"before\n" + os.urandom(1 << 20).replace(b"\n", b"x") * 1024 + b"\nafter\n"
-        self.done(self.cli("write", "s/t", "--atomic", "--key", "k", stdin=text, timeout=600))
+        self.done(self.cli("write", "s/t", "--atomic", "-", "--key", "k", stdin=text, timeout=600))
         self.assertTrue(self.done(self.cli("read", "s/t", timeout=600)).out == text)
 
 

@@ -150,7 +150,7 @@ class HistoryTest(PositionCase):
     def test_a_transaction_from_before_a_restore_does_not_commit(self):
         def begin():
             pipes = {"stdin": subprocess.PIPE, "stderr": subprocess.PIPE}
-            writer = spawn("write", "s/t", "--atomic", "--lease", "10m", controller=self.at, **pipes)
+            writer = spawn("write", "s/t", "--atomic", "-", "--lease", "10m", controller=self.at, **pipes)
             self.addCleanup(writer.kill)
             return writer, re.search(r"transaction ([0-9a-f-]{32,})", writer.stderr.readline().decode())[1]
 

@@ -40,7 +40,7 @@ class TopicTest(SystemTest):
 
     def test_a_topic_works_as_a_stream(self):
         self.out("write", TOPIC, "--key-field", "1", stdin=lines(0, 100))
-        self.out("write", TOPIC, "--key-field", "1", "--atomic", stdin=lines(100, 150))
+        self.out("write", TOPIC, "--key-field", "1", "--atomic", "-", stdin=lines(100, 150))
         self.assert_reads(lines(0, 150), "s/my.topic", "--save-position", self.path("position"))
         self.out("write", TOPIC, "--key-field", "1", stdin=lines(150, 160))
         self.out("stream", "truncate", TOPIC, "--at", "@" + self.path("position"))

@@ -129,7 +129,7 @@ class ImportTest(ClusterCase):
         cli("scope", "create", "s")
         cli("stream", "create", "s/t", "--segments", "4")
         cli("write", "s/t", "--key-field", "1", stdin=lines(0, 3000))
-        cli("write", "s/t", "--key-field", "1", "--atomic", stdin=lines(3000, 3100))
+        cli("write", "s/t", "--key-field", "1", "--atomic", "-", stdin=lines(3000, 3100))
         cli("table", "create", "s/table")
         cli("table", "put", "s/table", "key", "old")
         first_read = cli("read", "s/t", "--group", "g", "--count", "1000")
@@ -137,7 +137,7 @@ class ImportTest(ClusterCase):
         plain.stdin.write(lines(3100, 3200))
         plain.stdin.flush()
         wait_for(lambda: len(cli("read", "s/t").splitlines()) == 3200, "the writer's events")
-        atomic = self.writer(server.controller, "--atomic", "--lease", "600s")
+        atomic = self.writer(server.controller, "--atomic", "-", "--lease", "600s")
         atomic.stdin.write(lines(3300, 3400))
         atomic.stdin.flush()
 

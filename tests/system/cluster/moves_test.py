@@ -127,7 +127,7 @@ class RollingUpgradeTest(MovesCase):
         nodes.start()
         for command in (("scope", "create", "s"), ("stream", "create", "s/t", "--segments", "8")):
             self.done(nodes.run(*command))
-        write = ("write", "s/t", "--atomic", "--key-field", "1", "--controller", nodes.controllers)
+        write = ("write", "s/t", "--atomic", "-", "--key-field", "1", "--controller", nodes.controllers)
         writers, committed = [], []
 
         def events(label, keys):

@@ -77,8 +77,8 @@ class RecoverLogsTest(ClusterCase):
     def write_after_the_flush(self):
         """The storage and its copy of the metadata know nothing of this."""
         self.cli("write", "s/plain", "--key-field", "1", stdin=lines(1000, 2000))
-        self.cli("write", "s/plain", "--key-field", "1", "--atomic", stdin=lines(2000, 2100))
-        aborted = self.open_writer("--atomic")
+        self.cli("write", "s/plain", "--key-field", "1", "--atomic", "-", stdin=lines(2000, 2100))
+        aborted = self.open_writer("--atomic", "-")
         aborted.stdin.write(lines(9000, 9500))
         aborted.stdin.flush()
         self.cli("transaction", "abort", "s/plain", aborted.stderr.readline().split()[1].decode())

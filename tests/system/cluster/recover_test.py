@@ -104,7 +104,7 @@ class RecoverTest(ClusterCase):
         self.check_streams(400)
         self.cli("group", "reset", "s/g", "--to", "head")
         self.assertTrue(by_key(self.cli("read", "s/plain", "--group", "g", "--count", "420")) == by_key(lines(0, 420)))
-        self.cli("write", "s/scaled", "--atomic", "--key-field", "1", stdin=lines(420, 440))
+        self.cli("write", "s/scaled", "--atomic", "-", "--key-field", "1", stdin=lines(420, 440))
         self.written["s/scaled"] += lines(420, 440)
 
         # Now a backup, and then everything is lost: nodes, ZooKeeper and storage.

@@ -110,7 +110,7 @@ class OurRecordsTest(KafkaCase):
 
     def test_kafkas_consumers_see_what_our_writers_wrote(self):
         topic, records = self.topic("orders"), samples(60)
-        for options in ((), ("--atomic",)):
+        for options in ((), ("--atomic", "-")):
             self.cli("write", "kafka/orders", "--framing", "json", *options, stdin=as_lines(records, "payload_base64"))
         numbered = {"writer": topic.writer(), "sequence": 1}
         for query in ({}, {"atomic": "true"}, numbered, numbered):
@@ -151,7 +151,7 @@ class OurRecordsTest(KafkaCase):
     def test_a_topic_refuses_an_event_that_leaves_no_room_for_its_key(self):
         topic = self.topic("full")
         events = b"".join(size.to_bytes(4, "big") + bytes(size) for size in (8 * MIB - 22, 8 * MIB - 21))
-        for options in (("--atomic",), ()):
+        for options in (("--atomic", "-"), ()):
             write = ("write", "kafka/full", "--framing=length", "--key=k", *options)
             self.refused(run(*write, controller=self.controller, stdin=events), 1, "event 2", "at most 8388608")
         for query in ({}, {"writer": topic.writer(), "sequence": 1}):
@@ -164,7 +164,7 @@ class OurRecordsTest(KafkaCase):
         for field in ({"headers": [{"name": "a"}]}, {"timestamp": 1}, {"null": True}):
             lines = json.dumps({"text": "before"}) + "\n" + json.dumps({"text": "", **field})
             self.assertIn(remedy, stream.append(lines.encode(), 412, format="json-lines")["message"])
-        for options in ((), ("--atomic",)):
+        for options in ((), ("--atomic", "-")):
             refused = run("write", "kafka/plain", "-H", "a=b", *options, controller=self.controller, stdin=b"no\n")
             self.assertEqual(refused.code, 1)
             self.assertIn(remedy, refused.err)
@@ -176,9 +176,9 @@ class OurRecordsTest(KafkaCase):
     def test_a_compacted_topic_takes_only_keyed_records(self):
         topic = self.topic("state", 1, "--set", "cleanup.policy=compact")
         self.cli("write", "kafka/state", "--key", "a", stdin=b"1\n")
-        self.cli("write", "kafka/state", "--key", "b", "--atomic", stdin=b"2\n")
+        self.cli("write", "kafka/state", "--key", "b", "--atomic", "-", stdin=b"2\n")
         topic.append(b'{"key": "a", "null": true}', format="json-lines")
-        for options in ((), ("--atomic",)):
+        for options in ((), ("--atomic", "-")):
             refused = run("write", "kafka/state", *options, controller=self.controller, stdin=b"keyless\n")
             self.assertEqual(refused.code, 1)
             self.assertIn("compacted", refused.err)

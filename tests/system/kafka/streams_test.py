@@ -45,7 +45,7 @@ class StreamsTest(KafkaCase):
 
     def mix(self):
         """Writes batches in each compression, with events and a transaction between them."""
-        values = self.produce(300) + self.write(20) + self.produce(300) + self.write(20, "--atomic")
+        values = self.produce(300) + self.write(20) + self.produce(300) + self.write(20, "--atomic", "-")
         return values + self.produce(300) + self.produce(300) + self.produce(300)
 
     def read(self, *options):

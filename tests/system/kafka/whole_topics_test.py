@@ -94,7 +94,7 @@ class WholeTopicsTest(ClientCase):
             pairs = [(key, str(partitions)) for key in keys]
             writer.process.stdin.write(as_input(pairs))
             writer.process.stdin.flush()
-            self.cli("write", "kafka/t", "--framing=json", "--atomic", stdin=as_input(pairs))
+            self.cli("write", "kafka/t", "--framing=json", "--atomic", "-", stdin=as_input(pairs))
             self.http.append(json_lines(pairs), format="json-lines")
             self.http.append(json_lines(pairs), format="json-lines", writer=ticket, sequence=sequence)
             self.send(pairs)
@@ -265,7 +265,7 @@ class WholeTopicsTest(ClientCase):
             begin(new, "new")
             commit = pool.submit(new.commit_transaction, PATIENCE_S)
             wait_for(lambda: "committing" in statuses(), "the decision", pause_s=0.5)
-            self.cli("write", "kafka/t", "--atomic", stdin=b"ours\n")
+            self.cli("write", "kafka/t", "--atomic", "-", stdin=b"ours\n")
             self.assertCountEqual(self.read(), ["usual", "ours"])
             self.assertFalse(commit.done())
             old.commit_transaction(PATIENCE_S)

@@ -304,7 +304,7 @@ class DataTest(DataCase):
         self.serve(data)
         cli = self.cli
         before = self.events_of("more/bytes")
-        cli("write", "more/bytes", "--atomic", "--framing", "length", stdin=with_lengths(NEW_EVENTS))
+        cli("write", "more/bytes", "--atomic", "-", "--framing", "length", stdin=with_lengths(NEW_EVENTS))
         cli("table", "create", "more/table")
         cli("table", "put", "more/table", "key", "value")
         self.crash_and_restart()

@@ -120,7 +120,7 @@ class StandaloneTest(RotCase):
     @tiers.night
     def test_the_loss_of_an_open_transaction_is_accepted_after_its_commit(self) -> None:
         for name in ("stream", "topic"):
-            command = ("write", f"kafka/{name}", "--atomic", "--lease", "10m")
+            command = ("write", f"kafka/{name}", "--atomic", "-", "--lease", "10m")
             pipes = {"stdin": subprocess.PIPE, "stderr": subprocess.DEVNULL}
             writer = self.enterContext(spawn(*command, controller=self.controller, **pipes))
             self.addCleanup(writer.kill)

@@ -32,7 +32,7 @@ class CommandsTest(SchemaTest):
         saved = b"\xef\xbb\xbf" + clean[0] + b"\r\n\r\n  \r\n" + clean[1] + b'\r\n{"id":"x","name":""}\r\n' + clean[0]
         failed = self.cli("write", "s/t", "--schema", "--key-name", "name", stdin=saved)
         self.refused(failed, 1, "line 5: field id: expected long, found the string 'x'", "resume with --skip 4\n")
-        self.refused(self.cli("write", "s/t", "--schema", "--atomic", stdin=saved), 1, "nothing was written")
+        self.refused(self.cli("write", "s/t", "--schema", "--atomic", "-", stdin=saved), 1, "nothing was written")
         events = self.events()
         self.assertEqual(events[:2], events[2:])
         self.assertEqual(self.done(self.cli("read", "s/t", "--decode")).out.splitlines(), 2 * clean)

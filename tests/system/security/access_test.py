@@ -200,7 +200,7 @@ class CallsTest(AccessCase):
         self.start()
         stream, large = f"{SCOPE}/orders", b"x" * (9 << 20) + b"\n"
         self.admin("write", stream, stdin=b"plain\n" + large, user="appender")
-        self.admin("write", stream, "--atomic", stdin=b"atomic\n", user="appender")
+        self.admin("write", stream, "--atomic", "-", stdin=b"atomic\n", user="appender")
         rest = Rest(self.server.http, self.secrets.tls(), self.secrets.basic("appender"))
         route = f"/api/v1/streams/{stream}"
         writer = json.loads(rest.send("POST", f"{route}/writers").body)["writer"]

@@ -43,7 +43,7 @@ class PermissionsTest(SecureTest):
 
     def test_streams_and_tables(self):
         self.start()
-        self.may("writer", "write shop/orders --atomic", stdin=b"two\n")
+        self.may("writer", "write shop/orders --atomic -", stdin=b"two\n")
         self.assertEqual(
             self.may("viewer", "read shop/orders --follow --count 2 --since 1h"),
             "one\ntwo\n",
@@ -54,7 +54,7 @@ class PermissionsTest(SecureTest):
             self.may_not("viewer", command, "user 'viewer' needs READ_UPDATE on prn::/,")
         for command in (
             "write shop/orders",
-            "write shop/orders --atomic",
+            "write shop/orders --atomic -",
             "stream seal shop/orders",
         ):
             self.may_not(

@@ -40,7 +40,7 @@ class SecureCliTest(SecureTest):
         self.start()
         large = b"x" * (9 << 20) + b"\n"
         self.does("ann", "write s/t --key k", stdin=b"one\n" + large)
-        self.does("ann", "write s/t --key k --atomic", stdin=b"two\n")
+        self.does("ann", "write s/t --key k --atomic -", stdin=b"two\n")
         wait_for(lambda: self.does("bob", "read s/t") == b"one\n" + large + b"two\n", "all events", pause_s=0.2)
         self.assertEqual(self.does("bob", "read s/t --since 1h --count 1"), b"one\n")
         self.assertEqual(self.does("bob", "read s/t --group g --count 1"), b"one\n")

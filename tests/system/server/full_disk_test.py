@@ -176,7 +176,13 @@ class FullDiskTest(OnSmallDisk):
         self.cli("stream", "create", "s/t")
         writer = self.enterContext(
             spawn(
-                "write", "s/t", "--atomic", controller=self.at.controller, stdin=subprocess.PIPE, stderr=subprocess.PIPE
+                "write",
+                "s/t",
+                "--atomic",
+                "-",
+                controller=self.at.controller,
+                stdin=subprocess.PIPE,
+                stderr=subprocess.PIPE,
             )
         )
         self.addCleanup(writer.kill)

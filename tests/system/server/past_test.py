@@ -134,7 +134,7 @@ class PastTest(SystemTest):
 
         written = ["plain", "atomic", 9_000_000 * "l", "http", "numbered"]
         self.lines("write", "s/t", "--timeout", "20", stdin=b"plain\n")
-        self.lines("write", "s/t", "--atomic", stdin=b"atomic\n")
+        self.lines("write", "s/t", "--atomic", "-", stdin=b"atomic\n")
         self.lines("write", "s/t", stdin=written[2].encode() + b"\n")
         stream = Stream(Rest(self.running.http), "t", scope="s")
         stream.append(b"http")

@@ -364,7 +364,7 @@ class OperationsTest(RestCase):
         self.create("bulk")
         # A transaction has one mark in the time index, before its 30 MB.
         events = [b"%d " % number + b"x" * 10_000 for number in range(3000)]
-        self.cli("write", "shop/bulk", "--atomic", stdin=b"\n".join(events))
+        self.cli("write", "shop/bulk", "--atomic", "-", stdin=b"\n".join(events))
         for route in ("getNewestEvents", "getOlderEvents"):
             page = self.rest(route, scope="shop", stream="bulk", limit=100, max_bytes=8)
             self.assertEqual(data_of(page), [event[:8] for event in events[:-101:-1]])
