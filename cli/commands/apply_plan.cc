@@ -120,12 +120,24 @@ struct Planner {
         const std::string changed = differences(now, next);
         if (changed.empty()) return ok();
         if (found->sealed) return refused_change(name + " is sealed, so it cannot change: " + changed);
-        if (wanted.partitions > now.partitions)
-            MR_TRY_VOID(client.streams().set_partitions(wanted.name, wanted.partitions, true));
+        if (wanted.partitions > now.partitions) MR_TRY_VOID(check_growth(now, wanted, *found->topic));
         MR_TRY(const Preview preview, preview_retention(line, client, wanted.name, wanted.config.retention,
                                                         setting_changes(now.settings, wanted.settings)));
         add_losses(preview);
         return plan.add("update " + name + ": " + changed, make);
+    }
+
+    // The settings change first, so the server's dry run would judge by an outdated cleanup.policy.
+    Result<void> check_growth(const StreamSetup& now, const StreamSetup& wanted, const TopicDescription& topic) {
+        const bool compacts = to_partition_settings(wanted.settings, 0).compacts;
+        const auto has_records = [](const PartitionDescription& one) { return one.start_offset < one.end_offset; };
+        if (compacts && std::ranges::any_of(topic.partitions, has_records)) {
+            return compacted_keys_would_move(wanted.name.scope, wanted.topic, wanted.settings, topic.kafka_hash,
+                                             wanted.partitions);
+        }
+        if (!compacts && to_partition_settings(now.settings, 0).compacts) return ok();
+        MR_TRY_VOID(client.streams().set_partitions(wanted.name, wanted.partitions, true));
+        return ok();
     }
 
     // It looks at the stream again, because that may have scaled while the user read the plan.

@@ -123,8 +123,7 @@ Result<void> set_partitions(const CommandLine& line, const StreamName& name, Str
             line,
             "keys change their partition now. Kafka's consumers, except share consumers with key order, may get a "
             "key's new records before its old ones. So may all readers if a Kafka producer writes that key before it "
-            "learns of the change. On a compacted topic, the key's old value stays in the old partition, even after a "
-            "tombstone in the new one");
+            "learns of the change");
     } else {
         remark(line, conversion_notice(name, words.partitions, change));
         if (!words.confirmation.is_given) MR_TRY_VOID(ask_to_confirm("Make it a topic?"));

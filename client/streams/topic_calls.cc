@@ -111,6 +111,7 @@ Task<Result<PartitionChange>> set_partitions(ClientCore& client, StreamName stre
     MR_CO_TRY_VOID(check_partition_count(partitions));
     request.set_partitions(partitions);
     request.set_converts(converts);
+    request.set_keeps_keys(true);
     request.set_validate_only(only_plan);
     MR_CO_TRY(const records::Topic topic,
               co_await call_for_topic(client.controller, proto::kPartitionTopicMethod, std::move(request),

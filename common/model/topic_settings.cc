@@ -160,6 +160,21 @@ Result<void> check_together(const TopicSettings& settings) {
     return Error{ErrorCode::kInvalidArgument, "min.compaction.lag.ms cannot be above max.compaction.lag.ms"};
 }
 
+Error compacted_keys_would_move(const std::string& scope, const std::string& topic, const TopicSettings& settings,
+                                bool kafka_hash, std::int32_t partitions) {
+    const std::string name = scope + "/" + topic;
+    const std::string copy = name + "-" + std::to_string(partitions);
+    std::string options = " --partitions " + std::to_string(partitions) + (kafka_hash ? "" : " --hash millrace");
+    for (const auto& [setting, value] : settings) {
+        if (takes_effect(setting)) options.append(" --set ").append(setting).append("=").append(value);
+    }
+    return {ErrorCode::kFailedPrecondition,
+            "a compacted topic with records cannot get more partitions, because a key that moves would keep its old "
+            "value, even after its deletion. Stop the writers, and copy it: 'millrace stream create " +
+                copy + options + " && millrace write " + copy + " --framing json --atomic -- millrace read " + name +
+                " --framing json'"};
+}
+
 std::string_view value_of(const TopicSettings& settings, std::string_view name) {
     if (const auto given = settings.find(name); given != settings.end()) return given->second;
     const TopicSetting* const setting = find_topic_setting(name);

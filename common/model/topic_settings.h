@@ -47,6 +47,10 @@ std::string shown_setting(std::string_view text);
 // Checks the rules that involve several settings. kInvalidArgument.
 Result<void> check_together(const TopicSettings& settings);
 
+// The refusal of more partitions for a compacted topic that has records. It names a command that copies the topic.
+Error compacted_keys_would_move(const std::string& scope, const std::string& topic, const TopicSettings& settings,
+                                bool kafka_hash, std::int32_t partitions);
+
 // The given value, or else the initial one. REQUIRES: the name is known.
 std::string_view value_of(const TopicSettings& settings, std::string_view name);
 // The same for a whole number.

@@ -98,6 +98,25 @@ Task<Result<void>> check_holds_events(segments::Segments& stores, StreamName nam
     co_return ok();
 }
 
+// Compaction works within a partition, so no later record or tombstone would replace the value of a key that has moved.
+Task<Result<void>> check_keeps_keys(segments::Segments& stores, Executor& executor, StreamName name,
+                                    const StreamRecord& record, std::int32_t partitions, Deadline deadline) {
+    const TopicSettings settings = store::settings_of(record.topic());
+    if (!to_partition_settings(settings, 0).compacts) co_return ok();
+    const std::vector<SegmentId> ids = store::segment_for_each_partition(record);
+    const auto check_is_empty = [&](std::size_t index) -> Task<Result<void>> {
+        const std::string segment = segment_name(name, ids[index]);
+        MR_CO_TRY(const std::int64_t start,
+                  co_await segments::attribute(stores, segment, start_offset_attribute(), deadline));
+        MR_CO_TRY(const std::int64_t end,
+                  co_await segments::attribute(stores, segment, end_offset_attribute(), deadline));
+        if (start >= end) co_return ok();
+        co_return compacted_keys_would_move(name.scope, record.topic().name(), settings, record.topic().kafka_hash(),
+                                            partitions);
+    };
+    co_return co_await for_each_at_once(executor, ids.size(), check_is_empty);
+}
+
 Error no_such_position(const records::TopicRecord& topic, std::int64_t position, std::int32_t partition) {
     return {ErrorCode::kInvalidArgument, "topic '" + topic.name() + "' has no position " + std::to_string(position) +
                                              " in a partition " + std::to_string(partition)};
@@ -117,6 +136,10 @@ Task<Result<StreamRecord>> Service::plan_partitions(StreamName name, store::Stor
                                                              " partitions, and their number never falls"};
         }
         if (record.state() == StreamRecord::SEALED) co_return topic_is_sealed(record);
+        if (request.keeps_keys()) {
+            MR_CO_TRY_VOID(
+                co_await check_keeps_keys(segments_, runtime_.executor, name, record, request.partitions(), deadline));
+        }
         co_return store::plan_more_partitions(name, stream, count, topology_.owners());
     }
     if (record.has_copy()) co_return Error{ErrorCode::kFailedPrecondition, kIsACopy};

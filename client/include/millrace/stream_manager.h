@@ -154,7 +154,7 @@ public:
     virtual Result<void> change_topic_settings(const StreamName& stream, const TopicSettingChanges& changes) = 0;
     // Makes the stream a topic with its whole history, or gives a topic more partitions. Neither can be undone.
     // With `only_plan`, nothing changes. Errors: kInvalidArgument (the topic has more); kFailedPrecondition (so many do
-    // not fit the stream, or it has open transactions for 30 seconds).
+    // not fit the stream, it is compacted and has records, or it has open transactions for 30 seconds).
     virtual Result<PartitionChange> set_partitions(const StreamName& stream, std::int32_t partitions,
                                                    bool only_plan = false) = 0;
     // Like StreamName::parse(), but also takes a topic's own name, such as "kafka/web_orders". Only a name with '_'

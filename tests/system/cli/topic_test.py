@@ -2,10 +2,14 @@
 """Creates and changes topics from the command line, and uses them as streams."""
 
 import json
+import os
+import re
+import subprocess
 import unittest
 from pathlib import Path
 
-from lib.harness import SystemTest, run, wait_for
+from lib.harness import MILLRACE, PATIENCE_S, SystemTest, run, wait_for
+from lib.rest_client import Rest
 
 TOPIC = "s/my_topic"
 
@@ -85,6 +89,36 @@ class TopicTest(SystemTest):
         changed = self.json("stream", "update", TOPIC, "--unset", "cleanup.policy")
         self.assertEqual(changed["retention"]["keep_at_least_ms"], 604800000)
         self.out("write", TOPIC, stdin=b"no key\n")
+
+    def test_a_compacted_topic_with_records_is_copied_instead_of_grown(self):
+        def write(name, records):
+            self.out("write", name, "--framing", "json", stdin="\n".join(map(json.dumps, records)).encode())
+
+        def apply(name, policy, *options):
+            text = f"scope: s\ntopics: {{{name}: {{partitions: 5, settings: {{cleanup.policy: {policy}}}}}}}"
+            return self.cli("apply", "-", *options, stdin=text.encode())
+
+        self.out("stream", "update", TOPIC, "--set", "cleanup.policy=compact")
+        self.out("stream", "update", TOPIC, "--partitions", "4")
+        keys = [f"k{number}" for number in range(60)]
+        self.out("stream", "create", "s/plain", "--partitions", "1")
+        for name in (TOPIC, "s/plain"):
+            write(name, [{"key": key, "payload": "secret"} for key in keys] + [{"key": "k0", "null": True}])
+        for name in ("my_topic", "plain"):
+            for options in ((), ("--dry-run",)):
+                self.refused(apply(name, "compact", *options), 1, "would keep its old value")
+        rest = Rest(self.running.http)
+        refusal = rest("setPartitions", {"partitions": 5}, 412, scope="s", stream="my_topic")["message"]
+        self.refused(self.cli("stream", "update", TOPIC, "--partitions", "5"), 1, refusal)
+
+        script = 'PATH="${0%/*}:$PATH"; ' + re.search("'(millrace .*)'", refusal)[1]
+        environment = {**os.environ, "MILLRACE_CONTROLLER": self.running.controller}
+        subprocess.run(["sh", "-c", script, MILLRACE], env=environment, check=True, timeout=PATIENCE_S)
+        write("s/my_topic-5", [{"key": key, "null": True} for key in keys[2:]])
+        self.out("storage", "erase")
+        copied = map(json.loads, self.out("read", "s/my_topic-5", "--framing", "json").splitlines())
+        self.assertEqual([record["key"] for record in copied if not record.get("null")], ["k1"])
+        self.done(apply("my_topic", "delete", "--yes"))
 
     def test_refusals_name_their_cause(self):
         self.out("stream", "create", "s/a.b")

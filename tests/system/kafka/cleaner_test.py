@@ -92,9 +92,10 @@ class ErasureTest(KafkaCase):
             self.assertEqual(self.cli("read", "kafka/keyed"), values)
 
         self.kafka_server(*SMALL)
-        self.create_topic("keyed", 1, "--set", "cleanup.policy=compact,delete")
+        self.create_topic("keyed", 1)
         produce(b"ann:first\n")
         self.cli("stream", "update", "kafka/keyed", "--partitions", "2")
+        self.cli("stream", "update", "kafka/keyed", "--set", "cleanup.policy=compact,delete")
         produce(b"bob:old\n")
         between = next_time()
         produce(b"eve:new\n")

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from confluent_kafka import Producer, TopicPartition
+from confluent_kafka.admin import NewPartitions
 
 from lib import tiers
 from lib.harness import MILLRACE, PATIENCE_S, run, wait_for
@@ -90,7 +91,9 @@ class WholeTopicsTest(ClientCase):
         )
         ticket = self.http.writer()
         for sequence, partitions in enumerate((2, 5), 1):
-            self.cli("stream", "update", "kafka/t", "--partitions", partitions)
+            if partitions > 2:
+                admin = self.admin()
+                admin.create_partitions([NewPartitions("t", partitions)])["t"].result(PATIENCE_S)
             pairs = [(key, str(partitions)) for key in keys]
             writer.process.stdin.write(as_input(pairs))
             writer.process.stdin.flush()

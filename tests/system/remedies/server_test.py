@@ -85,11 +85,13 @@ class ServerRecoveryTest(ServerCase):
         port = reserve_port()
         server = self.start("--kafka-port", str(port), "--kafka-scope", "s")
         for topic in ("s/cleaned", "s/grown"):
-            self.cli("stream", "create", topic, "--partitions", "1", "--set", "cleanup.policy=compact")
+            self.cli("stream", "create", topic, "--partitions", "1")
             self.cli("write", topic, "--key-field", "1", stdin=b"k0 replaced")
             self.write(40, stream=topic)
         # The first segment is then sealed, and has records only in its front.
         self.cli("stream", "update", "s/grown", "--partitions", "2")
+        for topic in ("s/cleaned", "s/grown"):
+            self.cli("stream", "update", topic, "--set", "cleanup.policy=compact")
         later = [b"later%d" % number for number in range(20)]
         self.cli("write", "s/grown", "--key-field", "1", stdin=b"\n".join(later))
         self.acknowledged["s/grown"] += later

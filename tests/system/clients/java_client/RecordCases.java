@@ -174,10 +174,11 @@ final class RecordCases {
     }
 
     void compactedAndGrown() throws IOException {
-        Driver.fault("millrace stream create " + stream + " --partitions 2 --hash kafka --set cleanup.policy=compact");
+        Driver.fault("millrace stream create " + stream + " --partitions 2 --hash kafka");
         try (EventWriter writer = client.writer(stream)) {
             writer.write("early", bytes("early")).join();
             Driver.fault("millrace stream update " + stream + " --partitions 3");
+            Driver.fault("millrace stream update " + stream + " --set cleanup.policy=compact");
             for (int number = 0; number < 300; ++number) {
                 writer.write("key" + number % 7, bytes("replaced"));
                 writer.write("key" + (299 - number), bytes("kept"));
