@@ -17,6 +17,7 @@
 #include "client/group/skips.h"
 #include "common/base/text.h"
 #include "segmentstore/groups/group_settings.h"
+#include "server/frontend/group_notes.h"
 
 namespace millrace::cli {
 namespace {
@@ -101,7 +102,11 @@ struct Planner {
             return make_stream(line, client.streams(), wanted);
         };
         MR_TRY(const auto found, if_present(client.streams().describe(wanted.name)));
-        if (!found) return plan.add("create " + name, make);
+        const auto add = [&](const std::string& change) {
+            remark_on_settings(line, name, setting_notes(wanted.settings));
+            return plan.add(change, make);
+        };
+        if (!found) return add("create " + name);
         const StreamSetup now = setup_of(wanted.name, *found);
         if (now.topic.empty() && is_topic)
             return refused_change(name +
@@ -124,7 +129,7 @@ struct Planner {
         MR_TRY(const Preview preview, preview_retention(line, client, wanted.name, wanted.config.retention,
                                                         setting_changes(now.settings, wanted.settings)));
         add_losses(preview);
-        return plan.add("update " + name + ": " + changed, make);
+        return add("update " + name + ": " + changed);
     }
 
     // The settings change first, so the server's dry run would judge by an outdated cleanup.policy.
@@ -276,6 +281,7 @@ struct Planner {
                 add_losses({{"ends the wait of retention for " + kafka_group_with_lag(now)}});
             MR_TRY_VOID(check_group_settings(line, change));
         }
+        remark_on_settings(line, name, server::group_setting_notes(wanted.creation.settings(), "share"));
         return plan.add(is_new ? "create " + name : "update " + name + ": " + changed,
                         [&line = line, requests]() -> Result<void> {
                             for (const Request& request : requests) MR_TRY_VOID(call_kafka_groups(line, request));

@@ -7,6 +7,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "cli/commands/stream_topic.h"
 #include "cli/controller_call.h"
 #include "cli/input/stream_place.h"
 #include "cli/input/table_text.h"
@@ -15,6 +16,7 @@
 #include "common/base/text.h"
 #include "common/model/topic.h"
 #include "segmentstore/groups/group_settings.h"
+#include "server/frontend/group_notes.h"
 #include "server/frontend/json_text.h"
 #include "server/frontend/kafka_groups.h"
 #include "server/frontend/share_creation.h"
@@ -264,6 +266,8 @@ int create_share_group(const CommandLine& line, const KafkaGroupWords& words, co
         return refuse({ErrorCode::kAlreadyExists, "group '" + kafka_text(words.group) + "' exists already"});
     if (const Result<void> checked = check_sources(line, *request, share); !checked) return fail(line, checked.error());
     if (const auto reply = change_kafka_group(line, *request, share); !reply) return refuse(reply.error());
+    remark_on_settings(line, "group " + kafka_text(words.group),
+                       server::group_setting_notes(request->settings(), "share"));
     return report_group_change(line, *request, "created", true);
 }
 
@@ -301,6 +305,12 @@ int update_kafka_group(const CommandLine& line, const std::string& group, const 
             return Preview{{"updates " + kafka_group_with_lag(now)}, false};
         return Preview{{"ends the wait of retention for " + kafka_group_with_lag(now)}};
     };
+    records::KafkaGroup changed = found->groups(0);
+    for (const auto& [name, value] : request->settings()) {
+        (*changed.mutable_settings())[name] = value;
+        if (value.empty()) changed.mutable_settings()->erase(name);
+    }
+    remark_on_settings(line, "group " + kafka_text(group), server::group_setting_notes(changed));
     if (const auto code = confirm_loss(line, confirmation, preview)) return *code;
     const auto reply = change_kafka_group(line, *request, share);
     return reply ? report_group_change(line, *request, "updated", true) : fail(line, reply.error());

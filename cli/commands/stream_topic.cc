@@ -90,6 +90,10 @@ Result<TopicSettingChanges> parse_settings(const TopicWords& words) {
     return changes;
 }
 
+void remark_on_settings(const CommandLine& line, const std::string& owner, const TopicSettings& notes) {
+    for (const auto& [name, note] : notes) remark(line, join(std::vector{owner, name, note}, ": "));
+}
+
 int create_topic(const CommandLine& line, const std::string& text, const TopicWords& words, const StreamConfig& config,
                  bool if_not_exists) {
     const std::size_t slash = text.find('/');
@@ -108,6 +112,8 @@ int create_topic(const CommandLine& line, const std::string& text, const TopicWo
     if (!created) return fail(line, created.error());
     if (!*created && !if_not_exists)
         return fail(line, {ErrorCode::kAlreadyExists, "topic '" + text + "' exists already"});
+    if (*created)
+        remark_on_settings(line, "topic " + text, setting_notes({wanted.settings.begin(), wanted.settings.end()}));
     if (!line.json()) return report_done(line, "topic " + text + (*created ? " created" : " exists already"));
     const nlohmann::ordered_json json{
         {"scope", name->scope}, {"stream", name->stream}, {"topic", topic}, {"created", *created}};
@@ -158,8 +164,9 @@ Result<void> change_limits(const CommandLine& line, const StreamName& name, Stre
 
 std::string spelled(const TopicDescription& topic, const std::vector<SegmentDescription>& segments) {
     std::string text = "topic " + topic.name + ": " + counted(topic.partitions.size(), "partition");
+    const TopicSettings notes = setting_notes({topic.settings.begin(), topic.settings.end()});
     for (const auto& [name, value] : topic.settings)
-        text += ", " + name + "=" + value + (takes_effect(name) ? "" : " (no effect)");
+        text += ", " + name + "=" + value + (notes.contains(name) ? " (" + notes.at(name) + ")" : "");
     if (topic.kafka_hash) text += "\nwriters choose partitions with Kafka's hash";
     if (topic.scale_waits) text += "\na scale waits for the open transaction of a Kafka producer";
     const bool has_prelude = std::ranges::any_of(topic.partitions, [](auto& one) { return one.prelude_bytes > 0; });

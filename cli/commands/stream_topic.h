@@ -10,6 +10,7 @@
 #include "cli/command.h"
 #include "cli/commands/confirmation.h"
 #include "cli/commands/stream_policy.h"
+#include "common/model/topic_settings.h"
 
 namespace millrace::cli {
 
@@ -27,6 +28,9 @@ void add_topic_update_options(CLI::App& command, TopicWords& words);
 
 // kInvalidArgument: a setting is malformed, unknown or named twice.
 Result<TopicSettingChanges> parse_settings(const TopicWords& words);
+
+// `notes` say which settings of a topic or a group do not apply in full.
+void remark_on_settings(const CommandLine& line, const std::string& owner, const TopicSettings& notes);
 
 // Runs `stream create` with --partitions. `text` is SCOPE/TOPIC.
 int create_topic(const CommandLine& line, const std::string& text, const TopicWords& words, const StreamConfig& config,

@@ -7,6 +7,7 @@
 #include "cli/input/table_text.h"
 #include "cli/render/text_table.h"
 #include "common/base/text.h"
+#include "server/frontend/group_notes.h"
 #include "server/frontend/kafka_groups.h"
 
 namespace millrace::cli {
@@ -96,7 +97,10 @@ std::string kafka_group_with_lag(const records::KafkaGroup& group) {
 std::string kafka_group_as_tables(const records::KafkaGroup& group) {
     std::string text = group.type() == "share" ? queues_as_tables(group) : offsets_as_tables(group);
     std::vector<std::vector<std::string>> rows{{"SETTING", "VALUE"}};
-    for (const auto& [name, value] : group.settings()) rows.push_back({kafka_text(name), kafka_text(value)});
+    const TopicSettings notes = server::group_setting_notes(group);
+    for (const auto& [name, value] : group.settings())
+        rows.push_back(
+            {kafka_text(name), kafka_text(value) + (notes.contains(name) ? " (" + notes.at(name) + ")" : "")});
     std::sort(rows.begin() + 1, rows.end());
     if (rows.size() > 1) text += "\n\n" + format_table(rows);
     rows = {{"MEMBER", "INSTANCE", "CLIENT", "HOST"}};

@@ -140,6 +140,33 @@ bool takes_effect(std::string_view name) {
         name);
 }
 
+std::string setting_note(std::string_view name, std::string_view value) {
+    if (!takes_effect(name)) return "no effect";
+    if (name == "max.message.bytes" && parse_number<std::int64_t>(value) > 8 * 1024 * 1024)
+        return "a record still has at most 8 MiB, and a batch 16 MiB";
+    if (name != "compression.type" || value == "producer") return "";
+    return value == "uncompressed" ? "no effect: a batch keeps its producer's compression"
+                                   : "only for Kafka's batches that arrive uncompressed";
+}
+
+TopicSettings setting_notes(const TopicSettings& settings) {
+    const PartitionSettings applied = to_partition_settings(settings, 0);
+    TopicSettings notes;
+    for (const auto& [name, value] : settings) {
+        std::string note = setting_note(name, value);
+        if (note.empty() && value != value_of({}, name)) {
+            if (!applied.deletes && std::ranges::count(kLimitSettings, name) > 0)
+                note = "no effect without delete in cleanup.policy";
+            if (!applied.compacts && (name.ends_with(".compaction.lag.ms") || name == "delete.retention.ms"))
+                note = "no effect without compact in cleanup.policy";
+            if (applied.log_append_time && name.starts_with("message.timestamp.") && name.ends_with(".max.ms"))
+                note = "no effect with LogAppendTime";
+        }
+        if (!note.empty()) notes.emplace(name, std::move(note));
+    }
+    return notes;
+}
+
 Result<std::string> checked_topic_setting(std::string_view name, std::string_view value) {
     const TopicSetting* const setting = find_topic_setting(name);
     if (setting == nullptr) {

@@ -37,6 +37,11 @@ bool takes_effect(std::string_view name);
 // The settings that a user has given a topic, by name. The others have their initial values.
 using TopicSettings = std::map<std::string, std::string, std::less<>>;
 
+// Says why the value does not apply in full on any topic, such as "no effect". Empty if it does.
+std::string setting_note(std::string_view name, std::string_view value);
+// Such notes by name, also for the settings that the topic's other settings switch off.
+TopicSettings setting_notes(const TopicSettings& settings);
+
 // Returns the value in its usual form, such as "compact,delete" for " compact, delete". kInvalidArgument: the name is
 // unknown, or the value does not suit it.
 Result<std::string> checked_topic_setting(std::string_view name, std::string_view value);

@@ -9,6 +9,7 @@
 
 #include "common/base/text.h"
 #include "proto/controller/kafka_groups.h"
+#include "server/frontend/group_notes.h"
 #include "server/frontend/kafka_pages.h"
 
 namespace millrace::server {
@@ -109,6 +110,7 @@ nlohmann::ordered_json kafka_group_as_json(const records::KafkaGroup& group, boo
         json["dead_letters"] = target->second;
     if (!in_detail) return json;
     json["settings"] = std::map<std::string, std::string>{group.settings().begin(), group.settings().end()};
+    if (const TopicSettings notes = group_setting_notes(group); !notes.empty()) json["setting_notes"] = notes;
     Json members = Json::array();
     for (const auto& one : group.members())
         members.push_back({{"id", one.id()},

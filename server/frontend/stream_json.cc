@@ -32,6 +32,7 @@ nlohmann::ordered_json topic_json(const TopicDescription& topic) {
     return {{"name", topic.name},
             {"settings", topic.settings},
             {"without_effect", without_effect},
+            {"setting_notes", setting_notes({topic.settings.begin(), topic.settings.end()})},
             {"partitions", std::move(partitions)},
             {"scale_waits", topic.scale_waits},
             {"hash", topic.kafka_hash ? "kafka" : "millrace"}};

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/process/server_process.h"
+#include "server/frontend/group_notes.h"
 
 #include <algorithm>
 #include <array>
@@ -303,6 +304,13 @@ kafka::topic_service::Options ServerProcess::broker_options() {
         return auth::Credentials{auth->tokens().node_authorization(), names.empty() ? "" : names.front(),
                                  "127.0.0.1:0"};
     };
+    const auto of_groups = settings.defaults_of_groups().value();
+    const TopicSettings of_topics = settings.defaults_of_topics().value();
+    TopicSettings notes = server::group_setting_notes({of_groups.begin(), of_groups.end()}, "");
+    for (const auto& [name, value] : of_topics) notes[name] = setting_note(name, value);
+    for (const auto& [name, note] : notes) {
+        if (!note.empty()) MR_LOG_WARN("a default does not apply in full", {"setting", name}, {"note", note});
+    }
     return {.scope = *settings.scope,
             .creates_topics = settings.create_topics->word == "on",
             .partitions = static_cast<std::int32_t>(*settings.partitions),
@@ -313,8 +321,8 @@ kafka::topic_service::Options ServerProcess::broker_options() {
             .session_min = std::chrono::ceil<std::chrono::milliseconds>(*settings.session_min),
             .session_max = std::chrono::ceil<std::chrono::milliseconds>(*settings.session_max),
             .group_members_max = *settings.group_members_max,
-            .group_defaults = settings.defaults_of_groups().value(),
-            .topic_defaults = settings.defaults_of_topics().value(),
+            .group_defaults = of_groups,
+            .topic_defaults = of_topics,
             .has_tls = security_.certificate() != nullptr,
             .controller = [this](rpc::Request request) { return local_calls_.call(std::move(request)); },
             .cluster = [this] { return assembly_->kafka_cluster(); },

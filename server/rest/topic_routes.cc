@@ -25,6 +25,12 @@ Result<TopicSettingChanges> topic_settings_in(const Body& settings) {
     return changes;
 }
 
+HttpResponse with_warnings(HttpResponse reply, const std::map<std::string, std::string>& settings) {
+    for (const auto& [name, note] : setting_notes({settings.begin(), settings.end()}))
+        reply.headers.emplace_back("Warning", std::string{"299 - \""}.append(name).append(": ").append(note) += '"');
+    return reply;
+}
+
 }  // namespace
 
 Answer create_topic(Call& call) {
@@ -41,9 +47,10 @@ Answer create_topic(Call& call) {
             if (value) config.settings.emplace(setting, *value);
         }
     }
-    MR_CO_TRY(const bool created, co_await client::create_topic(call.client, call.scope(), name, std::move(config)));
+    MR_CO_TRY(const bool created, co_await client::create_topic(call.client, call.scope(), name, config));
     if (!created) co_return Error{ErrorCode::kAlreadyExists, "topic " + call.scope() + "/" + name + " exists already"};
-    co_return json_reply({{"scope", call.scope()}, {"stream", stream_of_topic(name)}}, 201);
+    co_return with_warnings(json_reply({{"scope", call.scope()}, {"stream", stream_of_topic(name)}}, 201),
+                            config.settings);
 }
 
 Answer describe_topic(Call& call) {
@@ -114,7 +121,8 @@ Answer change_topic_settings(Call& call) {
     if (settings == nullptr) co_return bad_input("the body needs the object settings");
     MR_CO_TRY(TopicSettingChanges changes, topic_settings_in(*settings));
     MR_CO_TRY_VOID(co_await client::change_topic_settings(call.client, call.stream(), std::move(changes)));
-    co_return no_content();
+    const Result<TopicDescription> topic = co_await client::describe_topic(call.client, call.stream());
+    co_return topic ? with_warnings(no_content(), topic->settings) : no_content();
 }
 
 }  // namespace millrace::server::rest

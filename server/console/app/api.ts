@@ -131,7 +131,7 @@ export interface Stream extends StreamName {
   topic?: {
     name: string;
     settings: Record<string, string>;
-    without_effect: string[];
+    setting_notes: Record<string, string>;
     partitions: Partition[];
     scale_waits: boolean;
   };

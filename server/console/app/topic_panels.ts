@@ -87,8 +87,8 @@ export function topicPanels(signal: AbortSignal, first: Stream) {
     );
     const values = { ...details.defaults, ...topic.settings };
     const note = (name: string) =>
-      topic.without_effect.includes(name)
-        ? badge("without effect", "warn")
+      name in topic.setting_notes
+        ? h("small", {}, badge("note", "warn"), topic.setting_notes[name])
         : !(name in topic.settings) && badge("default");
     const rows: Column<string>[] = [
       { title: "Setting", cell: (name) => inParts(name) },

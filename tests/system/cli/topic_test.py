@@ -7,6 +7,7 @@ import re
 import subprocess
 import unittest
 from pathlib import Path
+from urllib.request import Request, urlopen
 
 from lib.harness import MILLRACE, PATIENCE_S, SystemTest, run, wait_for
 from lib.rest_client import Rest
@@ -119,6 +120,42 @@ class TopicTest(SystemTest):
         copied = map(json.loads, self.out("read", "s/my_topic-5", "--framing", "json").splitlines())
         self.assertEqual([record["key"] for record in copied if not record.get("null")], ["k1"])
         self.done(apply("my_topic", "delete", "--yes"))
+
+    def test_a_setting_that_does_not_apply_says_so_where_it_is_set_and_shown(self):
+        notes = {
+            "max.message.bytes=9000000": "a record still has at most 8 MiB",
+            "compression.type=uncompressed": "no effect: a batch keeps",
+            "min.insync.replicas=2": "no effect",
+            "delete.retention.ms=5": "no effect without compact",
+        }
+        options = [f"--set={setting}" for setting in (*notes, "retention.ms=9000000")]
+        settings = dict(setting.split("=") for setting in notes)
+        file = json.dumps({"scope": "s", "topics": {"applied": {"settings": settings}}}).encode()
+        said = [
+            self.done(self.cli("stream", "create", "s/t", "--partitions", "1", *options)).err,
+            self.out("stream", "update", TOPIC, *options).decode(),
+            self.cli("apply", "-", "--dry-run", stdin=file).err,
+            json.dumps(self.json("stream", "describe", "s/t")["topic"]["setting_notes"]),
+        ]
+        for path, body in (("s", {"name": "u", "partitions": 1}), ("s/u/settings", {})):
+            url = f"http://{self.running.http}/api/v1/topics/{path}"
+            data = json.dumps(body | {"settings": settings}).encode()
+            with urlopen(Request(url, data, {"Content-Type": "application/json"})) as reply:
+                said.append(" ".join(reply.headers.get_all("Warning")))
+        for text in said:
+            for setting, note in notes.items():
+                self.assertRegex(text, setting.split("=")[0] + r"\S* .?" + note)
+            self.assertNotRegex(text, r"[ \"]retention.ms\S* .?no effect")
+
+        options = ("--set=share.heartbeat.interval.ms=20000", "--set=consumer.session.timeout.ms=7000")
+        for text in (
+            self.done(self.cli("group", "create", "s/q", "--stream", "s/t", "--share", *options)).err,
+            self.done(self.cli("group", "update", "s/q", *options)).err,
+            self.out("group", "describe", "s/q").decode(),
+            json.dumps(self.json("group", "describe", "s/q")["setting_notes"]),
+        ):
+            self.assertRegex(text, "heartbeat.interval.ms.*at most a third of share.session.timeout.ms")
+            self.assertRegex(text, "consumer.session.timeout.ms.*no effect on a share group")
 
     def test_refusals_name_their_cause(self):
         self.out("stream", "create", "s/a.b")

@@ -55,6 +55,7 @@ class HabitsTest(KafkaCase):
         described = self.cli_json("stream", "describe", "kafka/used")
         self.assertEqual(described["retention"]["keep_at_least_ms"], 86400000)
         self.assertEqual(described["topic"]["without_effect"], ["segment.ms"])
+        self.assertRegex(Path(self.running.log_path).read_text(), "does not apply in full.*segment.ms")
 
     @tiers.night
     def test_a_write_limit_doubles_and_reorders_nothing(self) -> None:
