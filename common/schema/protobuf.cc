@@ -359,7 +359,9 @@ private:
             const gpb::Descriptor* const type = pool_.FindMessageTypeByName(written->full_name());
             if (type == nullptr) return invalid("the reader lacks the message " + written->full_name());
             const std::size_t inside = out.size() + 1;
-            MR_TRY_VOID((protobuf::Codec{pool_, factory_, dialect}.decode(*type, body, out)));
+            // A reader with a schema of its own has chosen its fields, and Protobuf's own JSON has no place for others.
+            const bool prints_unknown = &writer == this && dialect == Dialect::kPlain;
+            MR_TRY_VOID((protobuf::Codec{pool_, factory_, dialect, prints_unknown}.decode(*type, body, out)));
             if (dialect == Dialect::kPlain && kinds_->needs_name(*type)) {
                 out.insert(inside, R"("@type":")" + type->full_name() + (out[inside] == '}' ? "\"" : "\","));
             }

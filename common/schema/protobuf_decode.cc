@@ -3,10 +3,14 @@
 // Prints a Protobuf message as JSON. The plain dialect has every field under its own name, so that all rows of a query
 // have the same columns. The native one follows Protobuf's JSON mapping. A well-known type whose value has no form in
 // that mapping appears as an object with its fields.
+#include <cmath>
 #include <map>
 #include <memory>
 
 #include <google/protobuf/io/coded_stream.h>
+#include <google/protobuf/io/zero_copy_stream_impl_lite.h>
+#include <google/protobuf/unknown_field_set.h>
+#include <google/protobuf/wire_format.h>
 
 #include "common/base/utf8.h"
 #include "common/base/varint.h"
@@ -63,6 +67,53 @@ std::unique_ptr<gpb::Message> parse_message(const Codec& codec, const gpb::Descr
     return nullptr;
 }
 
+const gpb::UnknownFieldSet& unknown_fields(const gpb::Message& message) {
+    return message.GetReflection()->GetUnknownFields(message);
+}
+
+// If a closed enum lacks the value of a map's entry, Protobuf counts the whole entry as an unknown field. The library
+// leaves it in the map of a dynamic message, with the enum's first value.
+bool is_unknown_entry(const gpb::Message& entry) {
+    const FieldInfo* const value = entry.GetDescriptor()->map_value();
+    const gpb::UnknownFieldSet& unknown = unknown_fields(entry);
+    for (int i = 0; value->enum_type() != nullptr && i < unknown.field_count(); ++i) {
+        if (unknown.field(i).number() == value->number()) return !entry.GetReflection()->HasField(entry, value);
+    }
+    return false;
+}
+
+// The library would write both fields of an entry, also one that is not set.
+std::string without_known_value(const gpb::Message& entry) {
+    std::string bytes;
+    {
+        gpb::io::StringOutputStream stream{&bytes};
+        gpb::io::CodedOutputStream output{&stream};
+        gpb::internal::WireFormat::SerializeFieldWithCachedSizes(entry.GetDescriptor()->map_key(), entry, &output);
+        unknown_fields(entry).SerializeToCodedStream(&output);
+    }
+    return bytes;
+}
+
+std::string unknown_bytes(const gpb::Message& message) {
+    std::string bytes;
+    if (!unknown_fields(message).empty()) unknown_fields(message).SerializeToString(&bytes);
+    const gpb::Descriptor& type = *message.GetDescriptor();
+    const gpb::Reflection& access = *message.GetReflection();
+    for (int number = 0; number < type.field_count(); ++number) {
+        const FieldInfo* const field = type.field(number);
+        if (!field->is_map() || field->message_type()->map_value()->enum_type() == nullptr) continue;
+        for (int i = 0; i < access.FieldSize(message, field); ++i) {
+            const gpb::Message& entry = access.GetRepeatedMessage(message, field, i);
+            if (!is_unknown_entry(entry)) continue;
+            const std::string inner = without_known_value(entry);
+            append_varint(bytes, static_cast<std::uint64_t>(field->number()) << 3 | 2);
+            append_varint(bytes, inner.size());
+            bytes += inner;
+        }
+    }
+    return bytes;
+}
+
 class MessagePrinter {
 public:
     MessagePrinter(const Codec& codec, Walk& walk, std::string& out)
@@ -70,7 +121,8 @@ public:
 
     bool print(const gpb::Message& message) {
         const gpb::Descriptor& type = *message.GetDescriptor();
-        const WellKnown kind = well_known(type);
+        const bool has_unknown = codec_.prints_unknown && !unknown_fields(message).empty();
+        const WellKnown kind = has_unknown ? WellKnown::kNo : well_known(type);
         if (kind == WellKnown::kWrapper) return print_one(message, type.field(0), -1);
         if (kind == WellKnown::kTimestamp && print_time(message)) return true;
         if (native_) {
@@ -78,6 +130,10 @@ public:
             if (kind == WellKnown::kValue) {
                 const FieldInfo* const set =
                     message.GetReflection()->GetOneofFieldDescriptor(message, type.oneof_decl(0));
+                if (set == type.field(1) && !std::isfinite(message.GetReflection()->GetDouble(message, set))) {
+                    return walk_.fail(
+                        "Protobuf's JSON has no form for a Value that is not finite; use the plain dialect");
+                }
                 return print_one(message, set != nullptr ? set : type.field(0), -1);
             }
             if (kind == WellKnown::kDuration && print_duration(message)) return true;
@@ -99,6 +155,10 @@ private:
         if (native_ || type.extension_range_count() > 0) message.GetReflection()->ListFields(message, &set);
         for (const FieldInfo* const field : set) {
             if ((native_ || field->is_extension()) && !print_member(message, field)) return false;
+        }
+        if (const std::string unknown = codec_.prints_unknown ? unknown_bytes(message) : ""; !unknown.empty()) {
+            out_.append(out_.back() == '{' ? "\"" : ",\"").append(kUnknownMember) += "\":";
+            append_base64(out_, unknown);
         }
         out_ += '}';
         return !walk_.gave_up();
@@ -196,10 +256,8 @@ private:
         const gpb::Reflection& access = *message.GetReflection();
         if (field->is_map()) return print_map(message, field);
         if (!field->is_repeated()) {
-            const bool has_default = field->has_default_value() && field->containing_oneof() == nullptr;
-            if (!field->has_presence() || access.HasField(message, field) || has_default) {
-                return print_one(message, field, -1);
-            }
+            // A copy would store the default of an unset field, so that prints as null too.
+            if (!field->has_presence() || access.HasField(message, field)) return print_one(message, field, -1);
             out_ += "null";
             return true;
         }
@@ -223,11 +281,13 @@ private:
                 return false;
             }
             if (!text.starts_with('"')) text = '"' + text + '"';
-            last[text] = i++;
+            if (!is_unknown_entry(access.GetRepeatedMessage(message, field, i))) last[text] = i;
+            ++i;
         }
         out_ += '{';
         for (int i = -1; const std::string& text : keys) {
-            if (last[text] != ++i) continue;
+            ++i;
+            if (const auto counted = last.find(text); counted == last.end() || counted->second != i) continue;
             out_.append(out_.back() == '{' ? "" : ",").append(text) += ':';
             if (!print_one(access.GetRepeatedMessage(message, field, i), field->message_type()->map_value(), -1)) {
                 return false;

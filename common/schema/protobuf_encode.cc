@@ -63,6 +63,7 @@ private:
         if (const FieldInfo* const twice = message.order_fields())
             return walk_.fail("the field " + twice->name() + " is given under two names");
         if (!message.has_required_fields()) is_complete_ = false;
+        out_ += message.unknown;
         return true;
     }
 
@@ -72,11 +73,11 @@ private:
         print_steps_ += kValueSteps;
         for (int i = 0; i < type.field_count(); ++i) {
             const FieldInfo& field = *type.field(i);
-            const bool prints_a_name = field.has_default_value() || field.enum_type() != nullptr;
-            print_steps_ += field.name().size() + (prints_a_name ? 4 * kValueSteps : 32);
+            print_steps_ += field.name().size() + (field.enum_type() != nullptr ? 4 * kValueSteps : 32);
         }
         const WellKnown kind = well_known(type);
-        if (kind == WellKnown::kWrapper) return add(message, type.field(0), value);
+        if (kind == WellKnown::kWrapper && value.find(kUnknownMember) == nullptr)
+            return add(message, type.field(0), value);
         if (kind == WellKnown::kStruct || kind == WellKnown::kList || kind == WellKnown::kValue) {
             return fill_untyped(message, kind, value);
         }
@@ -98,10 +99,21 @@ private:
             if (&member == ignored) continue;
             const FieldInfo* const field =
                 field_named(type, member.key, static_cast<int>(&member - value.items.data()));
-            const bool filled = field != nullptr ? fill_field(message, field, member)
-                                                 : walk_.fail(type.full_name() + " has no such field");
+            const bool filled = field != nullptr ? fill_field(message, field, member) : fill_unknown(message, member);
             if (!filled) return walk_.in_field(member.key);
         }
+        return true;
+    }
+
+    bool fill_unknown(MessageWriter& message, const Json& member) {
+        if (member.key != kUnknownMember) return walk_.fail(message.type.full_name() + " has no such field");
+        // SQL gives each row all columns.
+        if (member.is(Json::Kind::kNull)) return true;
+        std::optional<std::string> bytes = member.is(Json::Kind::kString) ? bytes_of(member) : std::nullopt;
+        if (!bytes) return mismatch("bytes", member);
+        message.unknown = std::move(*bytes);
+        // This makes encode() check that the bytes are fields.
+        print_steps_ += message_steps_for(kEncodedEventBytesMax);
         return true;
     }
 

@@ -3,7 +3,7 @@
 
 #include <algorithm>
 
-#include <google/protobuf/descriptor.pb.h>
+#include "common/schema/protobuf_values.h"
 
 namespace millrace::schema::protobuf {
 
@@ -39,8 +39,8 @@ const google::protobuf::Descriptor* EventKinds::kind_of(const Json& value) const
     if (by_fields_.empty() || std::ranges::all_of(value.items, is_known)) return first_;
     Names names;
     for (const Json& member : value.items) {
-        // Extensions do not count.
-        if (!member.key.starts_with('[')) names.insert(member.key);
+        // Extensions and unknown fields do not count.
+        if (!member.key.starts_with('[') && member.key != kUnknownMember) names.insert(member.key);
     }
     const auto found = by_fields_.find(names);
     return found == by_fields_.end() || needs_name(*found->second) ? first_ : found->second;

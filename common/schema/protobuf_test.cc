@@ -199,6 +199,23 @@ TEST(ProtobufValues, PrintsWhatItsInputTakesBack) {
     EXPECT_EQ(trial.printed(trial.body(text)), text);
 }
 
+TEST(ProtobufValues, KeepWhatTheSchemaLacks) {
+    using namespace std::string_literals;
+    const Trial trial{{Format::kProtobuf,
+                       "enum E { A = 1; } message M { optional int32 a = 1 [default = 7]; optional E e = 2; }"
+                       "message N { optional int32 n = 1; }"}};
+    for (const auto& [body, json] : std::vector<std::pair<std::string, std::string>>{
+             {"\0"s, R"({"a":null,"e":null})"},
+             {"\0\x08\x07\x10\x05\x48\x01"s, R"({"a":7,"e":null,"@unknown":"EAVIAQ=="})"},
+             {"\x02\x02\x48\x01"s, R"({"n":null,"@unknown":"SAE="})"}}) {
+        EXPECT_EQ(trial.printed(body), json);
+        EXPECT_EQ(trial.body(json).value(), body);
+    }
+    EXPECT_THAT(trial.printed(trial.body(R"({"@unknown":"SA=="})")), HasSubstr("checking that the event decodes"));
+    const Trial untyped = well_known();
+    EXPECT_THAT(untyped.printed(untyped.body(R"({"v":{"number_value":"NaN"}})"), kNative), HasSubstr("not finite"));
+}
+
 TEST(ProtobufValues, TellTheMessagesOfAFileApart) {
     const Trial trial{proto3(
         "package p; message Created { int32 id = 1; int32 n = 2; message Ping {} } message Deleted { int32 id = 1; }"

@@ -30,7 +30,11 @@ struct Codec {
     const gpb::DescriptorPool& pool;
     gpb::MessageFactory& factory;
     Dialect dialect;
+    bool prints_unknown = false;
 };
+
+// The member that holds the fields which a message's schema lacks, as Base64 of their bytes.
+inline constexpr std::string_view kUnknownMember = "@unknown";
 
 // Two bytes can stand for a message with all its fields, so a byte gets eight times the usual work.
 constexpr std::size_t message_steps_for(std::size_t bytes) { return steps_for(8 * bytes); }

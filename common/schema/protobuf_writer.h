@@ -70,6 +70,7 @@ public:
         out_.resize(begin_);
         parts_.clear();
         has_oneof_.clear();
+        unknown.clear();
     }
 
     // Orders the fields by their numbers. Returns one that occurs twice, or null.
@@ -95,6 +96,7 @@ public:
     }
 
     const gpb::Descriptor& type;
+    std::string unknown;  // fields that the caller appends after the ordered ones
 
 private:
     using Format = gpb::internal::WireFormat;

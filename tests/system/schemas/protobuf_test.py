@@ -15,6 +15,7 @@ import google.type
 from google.protobuf import descriptor_pb2, descriptor_pool, json_format, message_factory
 
 from lib import ROOT, tiers
+from lib.http_events import Stream
 from lib.schemas import SchemaTest, body_of, header_of
 
 from local_cluster.maven import libraries
@@ -34,6 +35,40 @@ WELL_KNOWN = {
     "wrappers": ["Int64Value", "BytesValue", "DoubleValue"],
 }
 TEXTS = ("", "a", "fields", 'Zoë "😀"\n', "null")
+ODD = """
+syntax = "proto2";
+import "google/protobuf/struct.proto";
+import "google/protobuf/timestamp.proto";
+import "google/protobuf/wrappers.proto";
+message M {
+  optional int32 a = 1 [default = 7];
+  optional string s = 2 [default = "x"];
+  optional E e = 3 [default = B];
+  repeated E es = 4 [packed = true];
+  map<int32, E> by_id = 5;
+  optional double real = 6 [default = nan];
+  optional float short = 7;
+  oneof o { int32 one = 8 [default = 1]; google.protobuf.NullValue none = 9; }
+  optional google.protobuf.Int64Value wrapped = 10;
+  optional google.protobuf.Value value = 11;
+  optional google.protobuf.Timestamp time = 12;
+  optional M inner = 13;
+  extensions 14;
+}
+extend M { optional int32 more = 14 [default = 3]; }
+enum E { A = 1; B = 2; }
+"""
+ODD_EVENTS = (
+    "",
+    "0807 120178 1802 4001 7003",  # the defaults, but set
+    "0800 1200 4800 5200 5a00 6200 6a00 7000",  # zeros and empty messages
+    "1809 2203010902 2a0408011009 2a0408021002",  # numbers that the enum lacks
+    "31000000000000f87f 3d00000080",  # NaN and -0.0
+    "310000000000000080 3d01000000",
+    "5a020800 520a08ffffffffffffffff7f",  # null in a Value; the largest integer
+    "5a0911000000000000f87f",
+    "7801 6a037a0178 5203980101 6203980101 5a03980101",  # unknown fields, also in well-known types
+)
 Field = descriptor_pb2.FieldDescriptorProto
 
 
@@ -74,7 +109,7 @@ class Maker(random.Random):
             bits = int(kind[-2:])
             low = 0 if kind.startswith(("TYPE_U", "TYPE_F")) else -(2 ** (bits - 1))
             return self.choice((0, 1, low, low + 2**bits - 1, low + self.getrandbits(bits)))
-        real = self.choice((0.0, 1.5, math.inf, -math.inf, self.uniform(-1, 1) * 10.0 ** self.randint(-30, 30)))
+        real = self.choice((0.0, -0.0, 1.5, math.inf, -math.inf, self.uniform(-1, 1) * 10.0 ** self.randint(-30, 30)))
         return {
             "TYPE_BOOL": self.random() < 0.5,
             "TYPE_STRING": self.choice(TEXTS),
@@ -185,6 +220,24 @@ class OracleTest(SchemaTest):
                 self.write_values(values, "--json-dialect", "native", stream=stream)
                 stored = [kind.FromString(event.removeprefix(header)) for event in self.events(stream)]
                 self.assertEqual(list(map(as_python_prints, stored)), values * 3)
+
+    def test_a_copy_through_json_changes_no_field(self):
+        Path(self.path("odd.proto")).write_text(ODD)
+        subprocess.run(["protoc", "--include_imports", "-o", "set", "odd.proto"], cwd=self.directory, check=True)
+        files = descriptor_pb2.FileDescriptorSet.FromString(Path(self.path("set")).read_bytes()).file
+        kind = message_factory.GetMessages(files)["M"]
+        stream, header = self.fresh_stream("odd", ODD)
+        events = [header + bytes.fromhex(text) for text in ODD_EVENTS]
+        self.write_events(events, stream)
+        http = Stream(self.rest, "odd", scope="s")
+        over_http = "\n".join(event["decoded"] for event in http.page(decode="true")["events"])
+        self.lines("write", stream, "--schema", stdin=self.done(self.cli("read", stream, "--decode")).out)
+        http.append(over_http.encode(), format="lines", schema="latest")
+
+        def as_python_writes(event):
+            return kind.FromString(event.removeprefix(header)).SerializeToString(deterministic=True).hex()
+
+        self.assertEqual(list(map(as_python_writes, self.events(stream))), list(map(as_python_writes, events * 3)))
 
     def test_the_common_types_need_no_reference(self):
         modules = [module.name for module in pkgutil.iter_modules(google.type.__path__)]
