@@ -23,7 +23,8 @@ millrace_library(cli
     commands/work.cc commands/write.cc commands/yaml_text.cc completion.cc controller_call.cc flink/flink_rest.cc
     flink/follower.cc help_format.cc input/arguments.cc input/json_record.cc input/key_rule.cc input/length_reader.cc
     input/line_reader.cc input/row_reader.cc input/secret_file.cc input/stored_key.cc input/stream_place.cc
-    input/table_input.cc input/table_text.cc input/wire_capture.cc input/wire_stream.cc reference_page.cc
+    input/table_input.cc input/table_rows.cc input/table_text.cc input/wire_capture.cc input/wire_stream.cc
+    reference_page.cc
     registry_call.cc render/admin_table.cc render/cluster_status.cc render/decoded_events.cc render/epoch_picture.cc
     render/event_printer.cc render/group_description.cc render/heatmap_svg.cc render/heatmap_text.cc
     render/heatmap_view.cc render/kafka_group_description.cc render/recovery_report.cc render/saved_file.cc
@@ -75,7 +76,7 @@ install(TARGETS millrace RUNTIME COMPONENT server)
 millrace_test(cli
   SOURCES cli_test.cc command_tree_test.cc commands/stream_policy_test.cc commands/stream_scale_test.cc
     commands/wire_check_test.cc flink/follower_test.cc
-    input/event_input_test.cc render/epoch_picture_test.cc render/heatmap_view_test.cc
+    input/event_input_test.cc input/table_rows_test.cc render/epoch_picture_test.cc render/heatmap_view_test.cc
     render/output_test.cc settings_test.cc transfer/outage_test.cc wall_time_test.cc
   USES cli config telemetry
   SANITIZER none)

@@ -26,6 +26,7 @@ struct TableArguments {
     std::optional<std::string> value;
     std::optional<std::string> file;
     std::optional<std::string> if_version;
+    std::optional<RowFormat> row_format;
     TableScan scan;
     bool if_not_exists = false;
     bool hex = false;
@@ -98,7 +99,10 @@ public:
 
     Result<int> load() {
         MR_TRY_VOID(open());
-        MR_TRY(const std::uint64_t count, load_table_lines(*table_, format_, arguments_.file.value_or("-")));
+        MR_TRY(const LoadedRows loaded,
+               load_table_rows(*table_, format_, arguments_.row_format, arguments_.file.value_or("-")));
+        if (!loaded.remark.empty()) remark(line_, loaded.remark);
+        const std::uint64_t count = loaded.count;
         return confirm("stored", count, with_commas(count) + " " + plural(count, "entry", "entries") + " stored");
     }
 
@@ -302,13 +306,26 @@ void add_table_commands(CLI::App& root, CommandLine& line) {
     add_table_scan_options(list, arguments->scan);
     add_table_hex_flag(list, *arguments);
 
-    CLI::App& load = add("load", &TableCommand::load, "Store one entry for each line of the input",
-                         "Tabs separate the key, the secondary key if the table has one, and the value.\n"
-                         "The escapes \\t, \\n, \\r, \\\\ and \\xNN stand for bytes.\n"
-                         "Examples:\n"
-                         "  millrace table load shop/prices prices.tsv\n"
-                         "  millrace table list shop/prices | millrace table load shop/copy");
+    CLI::App& load =
+        add("load", &TableCommand::load, "Store one entry for each line of the input",
+            "Tabs separate the key, the secondary key if the table has one, and the value.\n"
+            "Without --format, the command finds out what quotes and backslashes mean, and stops at a line that is\n"
+            "ambiguous. In a line with the last column #escaped, as 'millrace table list' prints it, and with\n"
+            "--format escaped, the escapes \\t, \\n, \\r, \\\\ and \\xNN stand for bytes.\n"
+            "Examples:\n"
+            "  millrace table load shop/prices prices.tsv\n"
+            "  millrace table list shop/prices | millrace table load shop/copy");
     add_text_option(load, "FILE", arguments->file, "The input; standard input by default")->type_name("FILE");
+    const auto choose = [arguments](const std::string& name) {
+        arguments->row_format = name == "escaped"  ? RowFormat::kEscaped
+                                : name == "quoted" ? RowFormat::kQuoted
+                                                   : RowFormat::kPlain;
+    };
+    load.add_option_function<std::string>("--format", choose,
+                                          "escaped: backslashes start escapes. quoted: cells may be in quotes, as "
+                                          "spreadsheets save them. plain: both are text")
+        ->check(CLI::IsMember({"escaped", "quoted", "plain"}).description(""))
+        ->type_name("escaped|quoted|plain");
     add_table_hex_flag(load, *arguments);
 
     add("describe", &TableCommand::describe, "Show a table's configuration and its number of entries",

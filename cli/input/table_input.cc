@@ -6,8 +6,6 @@
 #include <optional>
 #include <unordered_set>
 
-#include "cli/input/line_reader.h"
-#include "common/base/lines.h"
 #include "server/os/files.h"
 
 namespace millrace::cli {
@@ -85,22 +83,18 @@ Result<std::string> read_table_value(const std::string& path) {
                  "the value is too long; a table allows at most " + std::to_string(kMaxTableValueBytes) + " bytes"};
 }
 
-Result<std::uint64_t> load_table_lines(Table& table, TableText format, const std::string& path) {
-    constexpr std::size_t kLongestLine = 4 * (kMaxTableKeyBytes + kMaxTableValueBytes + 1);  // every byte as \xNN
+Result<LoadedRows> load_table_rows(Table& table, TableText text, std::optional<RowFormat> format,
+                                   const std::string& path) {
     MR_TRY(const Descriptor input, open_table_input(path));
-    LineReader lines{[&](char* into, std::size_t size) { return read_some(input.number(), into, size); }, kLongestLine};
+    TableRows rows{[&](char* into, std::size_t size) { return read_some(input.number(), into, size); }, text, format};
     TableLoader loader{table};
-    for (std::uint64_t number = 1;; ++number) {
-        auto line = lines.next();
-        if (!line) loader.fail(number, line.error());
-        if (!line || line->end) break;
-        if (number == 1) line->text = without_byte_order_mark(line->text);
-        if (line->text.find_first_not_of("\t\r") == std::string_view::npos) continue;
-        auto entry = format.parse_line(line->text);
-        if (!entry) loader.fail(number, entry.error());
-        if (!entry || !loader.put(number, std::move(*entry))) break;
+    while (true) {
+        auto entry = rows.next();
+        if (!entry) loader.fail(rows.number(), entry.error());
+        if (!entry || !*entry || !loader.put(rows.number(), std::move(**entry))) break;
     }
-    return loader.finish();
+    MR_TRY(const std::uint64_t count, loader.finish());
+    return LoadedRows{count, rows.remark()};
 }
 
 }  // namespace millrace::cli

@@ -43,32 +43,8 @@ Result<std::string> TableText::parse_argument(std::string_view text) const {
                  "--hex needs pairs of hexadecimal digits, not '" + TableText{}.field(text.substr(0, 40)) + "'"};
 }
 
-Result<TablePut> TableText::parse_line(std::string_view line) const {
-    const auto parse_field = [this](std::string_view text) {
-        return hex ? parse_argument(text) : unescape_field(text);
-    };
-    if (line.ends_with('\r')) line.remove_suffix(1);  // a Windows line end
-    if (line.find('\r') != std::string_view::npos) {
-        return Error{ErrorCode::kInvalidArgument,
-                     R"(a carriage return is inside the line; end lines with LF or CRLF, and write \r in values)"};
-    }
-    TablePut put;
-    for (std::string* const part : {&put.key.primary, &put.key.secondary}) {
-        const std::size_t tab = line.find('\t');
-        if (tab == std::string_view::npos) {
-            return Error{ErrorCode::kInvalidArgument, std::string{"a tab is missing; each line should be KEY<tab>"} +
-                                                          (with_secondary ? "SECONDARY<tab>VALUE" : "VALUE")};
-        }
-        MR_TRY(*part, parse_field(line.substr(0, tab)));
-        line.remove_prefix(tab + 1);
-        if (!with_secondary) break;
-    }
-    line = line.substr(0, line.find_last_not_of('\t') + 1);  // a spreadsheet's empty columns
-    if (line.find('\t') != std::string_view::npos) {
-        return Error{ErrorCode::kInvalidArgument, R"(there are too many columns; write \t for a tab inside a value)"};
-    }
-    MR_TRY(put.value, parse_field(line));
-    return put;
+Result<std::string> TableText::parse_field(std::string_view text) const {
+    return hex ? parse_argument(text) : unescape_field(text);
 }
 
 std::string TableText::field(std::string_view bytes) const {
@@ -96,6 +72,16 @@ std::string TableText::key_fields(const TableKey& key) const {
     // `load` skips a line of nothing but tabs, so an empty key keeps one byte of its padding.
     const std::string primary = shown.primary.empty() ? "\\x00" : field(shown.primary);
     return with_secondary ? primary + "\t" + field(shown.secondary) : primary;
+}
+
+std::string TableText::line(const TableKey& key, std::string_view value) const {
+    std::string text = key_fields(key) + "\t" + field(value);
+    // A quote at the start of a cell would look like a spreadsheet's quoting.
+    for (std::size_t at = text.find('"'); at != std::string::npos; at = text.find('"', at + 1)) {
+        if (at == 0 || text[at - 1] == '\t') text.replace(at, 1, "\\x22");
+    }
+    if (text.contains('\\')) text.append("\t").append(kEscapedMark);
+    return text;
 }
 
 }  // namespace millrace::cli

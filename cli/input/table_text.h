@@ -11,18 +11,23 @@
 
 namespace millrace::cli {
 
+// A last column that says that its line has escapes. In a spreadsheet, the same characters would be text.
+inline constexpr std::string_view kEscapedMark = "#escaped";
+
 struct TableText {
     bool hex = false;
     bool with_secondary = false;
 
     // Parses a command-line argument. Arguments have no escape sequences.
     Result<std::string> parse_argument(std::string_view text) const;
-    // Parses a line: KEY, the secondary key if the table has one, and VALUE. The value may contain further tabs.
-    Result<TablePut> parse_line(std::string_view line) const;
+    // Reverses field().
+    Result<std::string> parse_field(std::string_view text) const;
 
     // The results are UTF-8 without control characters, apart from the tab between the two keys.
     std::string field(std::string_view bytes) const;
     std::string key_fields(const TableKey& key) const;
+    // A line that `load` reads without a --format.
+    std::string line(const TableKey& key, std::string_view value) const;
 };
 
 }  // namespace millrace::cli

@@ -34,8 +34,9 @@ Result<int> print_entries(TableIterator& entries, const EntryStyle& style,
     for (;;) {
         MR_TRY(const auto entry, entries.next());
         if (!entry) return print(text);
-        text += style.json ? entry_json(*entry, style) : style.format.key_fields(entry->key);
-        if (!style.json && !style.keys_only) text += "\t" + style.format.field(entry->value);
+        text += style.json        ? entry_json(*entry, style)
+                : style.keys_only ? style.format.key_fields(entry->key)
+                                  : style.format.line(entry->key, entry->value);
         text += '\n';
         if (text.size() >= 64 * 1024) MR_TRY_VOID(print(std::exchange(text, {})));
     }

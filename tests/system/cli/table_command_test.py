@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """millrace table, and millrace scope delete --recursive."""
 
+import csv
+import io
 import json
 import os
 import random
@@ -88,10 +90,14 @@ class TableCommandTest(TableCase):
         self.assertEqual(self.out("list"), b"a\t1\n")
 
     def test_a_file_from_a_spreadsheet(self):
-        self.out("load", stdin=b"a\t1\t\r\n\t\t\r\nb\t\t\r\n")
-        self.refused(self.table("load", stdin=b"c\t1\tnote\n"), 1, "too many columns")
-        self.refused(self.table("load", stdin=b"c\t1\rd\t2\r"), 1, "carriage return")
-        self.assertEqual(self.out("list"), b"a\t1\nb\t\n")
+        rows = [["a", r"C:\temp\new"], ["b", 'say "hi"'], ["c", "two\nlines\tand a tab"]]
+        saved = io.StringIO()
+        csv.writer(saved, "excel-tab").writerows(rows)
+        self.out("load", stdin=saved.getvalue().encode("utf-16"))
+        self.refused(self.table("load", stdin=b"d\tC:\\temp\n"), 1, "line 1: a backslash is ambiguous", "--format")
+        self.out("load", "--format", "quoted", stdin=b"d\tC:\\temp\n")
+        listed = map(json.loads, self.out("list", "--output", "json").splitlines())
+        self.assertEqual([[one["key"], one["value"]] for one in listed], [*rows, ["d", r"C:\temp"]])
 
     def test_random_bytes_survive_list_and_load(self):
         chance = random.Random(1)
@@ -110,7 +116,7 @@ class TableCommandTest(TableCase):
         for _ in range(25):
             text = b"".join(chance.choices([b"\\", b"\\x", b"t", b"0", b"f7", b"\t", b"\xff"], k=3))
             valid = re.fullmatch(rb"(?:[^\\\t]|\\[t\\]|\\x[0-9a-f]{2})*\t*", text)
-            self.assertEqual(self.table("load", stdin=b"k\t" + text).code, 0 if valid else 1, text)
+            self.assertEqual(self.table("load", "--format=escaped", stdin=b"k\t" + text).code, 0 if valid else 1, text)
 
     def test_the_largest_value_and_a_closed_pipe(self):
         value = random.Random(3).randbytes(LARGEST_VALUE)
