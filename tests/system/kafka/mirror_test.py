@@ -114,6 +114,12 @@ class CopyTest(TwoSides):
         self.assertEqual([one.value for one in self.target.read("orders")[0][-2:]], [b"first", b"second"])
 
     @tiers.second
+    def test_a_compacted_copy_with_records_grows_with_its_source(self):
+        mirror = self.copy_orders({"cleanup.policy": "compact"})
+        self.source.admin.create_partitions([NewPartitions("orders", 5)])["orders"].result()
+        mirror.wait_for(lambda: self.target.partitions("orders") == 5, "the new partitions")
+
+    @tiers.second
     def test_a_finish_that_overtakes_the_renewal_of_a_note_stops_no_copy(self):
         mirror = self.copy_orders({"cleanup.policy": "compact", "delete.retention.ms": "10000"})
         self.done(self.run_mirror("--finish"))

@@ -687,7 +687,12 @@ class TopicsTest(InBrowser, KafkaCase):
         browser.click("Partitions")
         browser.click("Add partitions")
         browser.fill(confirmation="kafka/last_seen" + Keys.ENTER)
+        browser.see("would keep its old value", "dialog [role=alert]")
+        self.cli("stream", "update", "kafka/last_seen", "--set", "cleanup.policy=delete")
+        browser.fill(confirmation="kafka/last_seen" + Keys.ENTER)
         browser.see("Partition 3")
+        browser.click("Settings")
+        browser.see("no effect without compact", "[role=tabpanel]")
 
     def described(self):
         return self.cli_json("stream", "describe", "kafka/last_seen")
