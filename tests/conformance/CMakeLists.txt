@@ -10,6 +10,7 @@ millrace_test(rpc_conformance
   USES sim_rpc sim rpc_grpc rpc runtime_asio
   LABELS conformance)
 millrace_test(client_conformance
-  SOURCES client_abandon_test.cc client_conformance_test.cc client_service_test.cc in_memory_faults_test.cc
+  SOURCES client_abandon_test.cc client_asio_test.cc client_conformance_test.cc client_service_test.cc
+    in_memory_faults_test.cc
   USES client in_memory local_cluster
   LABELS conformance SANITIZER none)

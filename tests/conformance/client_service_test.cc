@@ -20,7 +20,6 @@
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/experimental/awaitable_operators.hpp>
 #include <boost/asio/io_context.hpp>
-#include <boost/asio/steady_timer.hpp>
 #include <boost/asio/use_future.hpp>
 
 #include "millrace/asio.h"
@@ -167,8 +166,7 @@ TEST_P(ClientConformance, OneThreadOnAsioCopiesAStreamExactlyOnce) {
         co_await (produce() && forward());
         for (int i = 0; i < kEvents; ++i)
             EXPECT_EQ(std::stoi(std::string{as_text((co_await asio::next(*checker))->event.payload)}), i);
-        boost::asio::steady_timer timer{co_await boost::asio::this_coro::executor, 10ms};
-        EXPECT_EQ((co_await (asio::next(*checker) || timer.async_wait(boost::asio::use_awaitable))).index(), 1U);
+        EXPECT_EQ((co_await asio::next(*checker, 10ms))->outcome, EventReader::Outcome::kTimedOut);
     });
 }
 
