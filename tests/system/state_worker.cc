@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// state_worker CONTROLLERS MEMORY_BYTES: a worker for the system tests. Its state depends on the order of events,
-// and is sometimes removed. A line "SIGNAL TEXT" on stdin makes it send itself that signal when its client next logs
-// the text, which aims a fault at a step of a commit. It closes at the end of stdin.
+// state_worker CONTROLLERS MEMORY_BYTES [counter]: a worker for the system tests. Its state depends on the order of
+// events, and is sometimes removed. With `counter`, it is the worker of the README instead. A line "SIGNAL TEXT" on
+// stdin makes it send itself that signal when its client next logs the text, which aims a fault at a step of a commit.
+// It closes at the end of stdin.
 #include <unistd.h>
 
 #include <atomic>
@@ -48,7 +49,21 @@ Result<void> advance(const Event& event, KeyContext& key) {
     return key.write(0, key.name, text + " " + before);
 }
 
-Result<void> work(const std::string& controllers, std::size_t memory, Trap& trap, const std::atomic<bool>& closes) {
+Result<void> count_reading(const Event&, KeyContext& key) {
+    const long count = std::stol(key.state.value_or("0")) + 1;
+    key.state = std::to_string(count);
+    return count % 10 == 0 ? key.write(0, key.name, key.name + " " + *key.state) : ok();
+}
+
+struct Job {
+    GroupName group;
+    TableName table;
+    StreamName output;
+    Result<void> (*handle)(const Event&, KeyContext&);
+};
+
+Result<void> work(const std::string& controllers, std::size_t memory, const Job& job, Trap& trap,
+                  const std::atomic<bool>& closes) {
     const auto log = [&trap](LogLevel level, std::string_view line) { trap.look_at(level, line); };
     MR_TRY(const auto client, Client::create({.controller = controllers, .log = log}));
     const auto key = [](const Event& event) {
@@ -56,14 +71,14 @@ Result<void> work(const std::string& controllers, std::size_t memory, Trap& trap
         return std::string{text.substr(0, text.find(' '))};
     };
     MR_TRY(const auto worker,
-           client->groups().join_with_state({"s", "g"}, {.table = {"s", "states"},
-                                                         .outputs = {{"s", "results"}},
-                                                         .key = key,
-                                                         .handle = advance,
-                                                         .memory_bytes = memory,
-                                                         .commit_interval = std::chrono::milliseconds{500},
-                                                         .name = std::to_string(::getpid()),
-                                                         .takeover_timeout = std::chrono::seconds{3}}));
+           client->groups().join_with_state(job.group, {.table = job.table,
+                                                        .outputs = {job.output},
+                                                        .key = key,
+                                                        .handle = job.handle,
+                                                        .memory_bytes = memory,
+                                                        .commit_interval = std::chrono::milliseconds{500},
+                                                        .name = std::to_string(::getpid()),
+                                                        .takeover_timeout = std::chrono::seconds{3}}));
     while (!closes) MR_TRY_VOID(worker->process(std::chrono::milliseconds{100}));
     return worker->close();
 }
@@ -72,8 +87,8 @@ Result<void> work(const std::string& controllers, std::size_t memory, Trap& trap
 }  // namespace millrace
 
 int main(int count, char** arguments) {
-    if (count != 3) {
-        std::cerr << "usage: millrace_state_worker CONTROLLERS MEMORY_BYTES\n";
+    if (count != 3 && (count != 4 || std::string_view{arguments[3]} != "counter")) {
+        std::cerr << "usage: millrace_state_worker CONTROLLERS MEMORY_BYTES [counter]\n";
         return 2;
     }
     millrace::log_line::set_level(millrace::log_line::Level::kDebug);
@@ -84,7 +99,11 @@ int main(int count, char** arguments) {
         for (std::string text; std::getline(std::cin >> signal >> std::ws, text);) trap.set(signal, text);
         closes = true;
     }};
-    const auto done = millrace::work(arguments[1], std::strtoul(arguments[2], nullptr, 10), trap, closes);
+    const auto job =
+        count == 3
+            ? millrace::Job{{"s", "g"}, {"s", "states"}, {"s", "results"}, millrace::advance}
+            : millrace::Job{{"fleet", "counter"}, {"fleet", "counts"}, {"fleet", "alerts"}, millrace::count_reading};
+    const auto done = millrace::work(arguments[1], std::strtoul(arguments[2], nullptr, 10), job, trap, closes);
     if (!done) std::cerr << done.error().to_string() << std::endl;
     // The other thread may still wait for a command.
     std::_Exit(done ? 0 : 1);

@@ -5,7 +5,6 @@ The workers are those of ../state_worker.cc. The stream splits or merges after e
 and the output with one plain pass over the input.
 """
 
-import collections
 import itertools
 import json
 import os
@@ -13,34 +12,14 @@ import signal
 import subprocess
 
 from lib import tiers
-from lib.harness import MILLRACE, PATIENCE_S, spawn, succeed, wait_for
+from lib.harness import PATIENCE_S, spawn, succeed, wait_for
 from lib.kafka import Program
 from lib.nodes import ClusterCase
+from lib.state_workers import APPLIED, APPLYING, DECIDED, RECOVERING, STAGED, STAGING, WORKER, line_of, wrong_keys
 
 from demo_parts import Load
 
-WORKER = os.path.join(os.path.dirname(os.path.abspath(MILLRACE)), "..", "tests", "system", "millrace_state_worker")
-# The client's debug lines. A commit has more batches than the client sends at once.
-STAGING, STAGED = "a batch of states is staged", "a commit of states is staged"
-DECIDED, APPLYING = "a commit of states is decided", "a batch of states is applied"
-APPLIED, RECOVERING = "a commit of states is applied", "a batch of states is being recovered"
 STEPS = (STAGING, STAGED, DECIDED, APPLYING, APPLIED)
-
-
-def line_of(number):
-    """Keys fall silent after some seconds, so that no later change overwrites a wrong row."""
-    return f"key{number // 5 + number * 7 % 401} {number}"
-
-
-def plain_pass(events):
-    states, outputs = {}, collections.defaultdict(list)
-    for line in map(line_of, range(events)):
-        key, number = line.split()
-        before = states.pop(key, 0)
-        outputs[key].append(f"{line} {before}")
-        if (after := (before * 31 + int(number)) % 1_000_003) % 11 != 0:
-            states[key] = after
-    return states, outputs
 
 
 class StateTest(ClusterCase):
@@ -136,14 +115,8 @@ class StateTest(ClusterCase):
         for worker in self.workers:
             worker.finish()
         self.cli("stream", "seal", "s/results")
-        states, outputs = plain_pass(self.feeder.written)
-        found = collections.defaultdict(list)
-        for line in self.cli("read", "s/results").splitlines():
-            found[line.split()[0]].append(line)
-        rows = dict(line.split() for line in self.cli("table", "list", "s/states", "--prefix", "key").splitlines())
-        self.assertEqual([key for key in outputs | found if found[key] != outputs[key]][:10], [], "wrong output")
-        self.assertEqual([key for key in states | rows if int(rows.get(key, 0)) != states.get(key, 0)][:10], [])
-        print(f"{self.feeder.written} events, {len(rows)} rows, {self.started} workers")
+        self.assertEqual(wrong_keys(self.cli, self.feeder.written), [])
+        print(f"{self.feeder.written} events, {self.started} workers")
 
     def test_states_and_output_are_exact(self):
         for step in STEPS:

@@ -15,12 +15,12 @@ from lib.kafka import Program
 from lib.loads import STREAM
 from lib.pages import commands_of, run_commands
 from lib.remedies import RemedyCase
+from lib.state_workers import WORKER
 from lib.storage_servers import BUCKET, KEYS, Proxy, S3Server, isolate_from_aws
 
 SMALL = ("--containers", "2", "--journal-file-bytes", "4MiB")
 # Small tiering windows make many objects, and many files change during a backup.
 BUSY = ("--tiering-window-bytes", "64KiB", "--tiering-age-max-seconds", "1s")
-WORKER = Path(MILLRACE).absolute().parent.parent / "tests/system/millrace_state_worker"
 
 
 def setUpModule():
