@@ -261,7 +261,7 @@ Task<Result<void>> Member::commit() {
                     Fate::kUnknown};
 }
 
-Task<Result<void>> Member::commit_with(TransactionCores transactions) {
+Task<Result<void>> Member::commit_with(TransactionCores transactions, Offsets unhandled) {
     Clock& clock = client_.runtime.clock;
     const MonotonicTime deadline = clock.now() + client_.timeouts.connect;
     const auto is_refused = [this] {
@@ -276,8 +276,8 @@ Task<Result<void>> Member::commit_with(TransactionCores transactions) {
         if (is_refused()) co_return Error{ErrorCode::kFenced, what + "its group was reset, or took it for dead"};
         co_return Error{ErrorCode::kUnavailable, what + "its bookmark is not open yet"};
     }
-    const Result<void> committed =
-        co_await bookmarking_->commit(std::move(transactions), inbox_.returned(), [this] { inbox_.settle(); });
+    const Result<void> committed = co_await bookmarking_->commit(std::move(transactions), inbox_.returned(unhandled),
+                                                                 [&] { inbox_.settle(unhandled); });
     if (!committed && MR_MUTANT("bookmarks.settle_after_failure")) {
         inbox_.settle();
     } else if (!committed && bookmarking_->bookmark() == bookmark) {

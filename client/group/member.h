@@ -36,8 +36,8 @@ public:
     Task<Result<void>> commit();
     Task<Result<void>> leave();
     // Commits the transactions together with the position after the returned events, and settles those. After an error
-    // the reader joins again. REQUIRES: it has joined with a bookmark.
-    Task<Result<void>> commit_with(TransactionCores transactions);
+    // the reader joins again. Inbox::returned() explains `unhandled`. REQUIRES: it has joined with a bookmark.
+    Task<Result<void>> commit_with(TransactionCores transactions, Offsets unhandled = {});
     // Stops without notifying the group.
     Task<void> stop();
 
