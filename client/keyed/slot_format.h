@@ -16,7 +16,7 @@
 
 namespace millrace::client::keyed {
 
-// No user's key may begin with this.
+// A user's key that begins with this gets a row with a hashed name.
 inline constexpr std::string_view kReservedPrefix = "#millrace";
 inline constexpr std::string_view kBindingKey = "#millrace-group";
 // An operator writes this as the binding, to keep states that may lack some changes.

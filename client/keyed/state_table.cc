@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "client/group/group_history.h"
+#include "client/keyed/state_rows.h"
 #include "client/streams/histories.h"
 #include "client/table/calls.h"
 #include "common/base/binary.h"
@@ -129,38 +130,32 @@ Task<Result<void>> StateTable::check_not_restored() {
     co_return ok();
 }
 
-Result<void> StateTable::check_key(const std::string& key) const {
-    const auto refusal = [&](const std::string& why) {
-        return Error{ErrorCode::kInvalidArgument, "the key '" + key.substr(0, kMaxTableKeyBytes) + "' " + why};
-    };
-    if (const int most = table_.layout().config.primary_key_bytes; std::cmp_greater(key.size(), most))
-        return refusal("is longer than the " + std::to_string(most) + " bytes that " + table_.subject() + " allows");
-    if (key.ends_with('\0')) return refusal("ends with a zero byte, which a table ignores");
-    if (key.starts_with(kReservedPrefix)) return refusal("begins like the rows that the workers keep for themselves");
-    return ok();
-}
-
 std::size_t StateTable::partition_of(const std::string& key) {
     padded_.assign(key).resize(static_cast<std::size_t>(table_.layout().config.primary_key_bytes));
     return table_.layout().partition_of(padded_);
 }
 
-Task<Result<void>> StateTable::load(std::vector<KeyState> keys) {
-    std::map<std::size_t, std::vector<KeyState>> by_partition;
-    for (const KeyState& one : keys) by_partition[partition_of(*one.key)].push_back(one);
-    std::vector<std::pair<SegmentId, std::span<const KeyState>>> requests;
+Task<Result<void>> StateTable::load(std::vector<KeyState*> keys, std::size_t bytes_max) {
+    std::map<std::size_t, std::vector<KeyState*>> by_partition;
+    for (KeyState* one : keys) {
+        one->hashed_name = hashed_row_name(one->key, table_.layout().config.primary_key_bytes);
+        by_partition[partition_of(one->row_name())].push_back(one);
+    }
+    std::vector<std::pair<SegmentId, std::span<KeyState* const>>> requests;
     for (const auto& [partition, states] : by_partition) {
         for (std::span rest{states}; !rest.empty(); rest = rest.subspan(requests.back().second.size()))
             requests.emplace_back(table_.layout().partitions[partition].id,
                                   rest.first(std::min(rest.size(), kMaxTableBatchKeys)));
     }
-    const auto load_one = [&](std::size_t i) { return load_from(requests[i].first, requests[i].second); };
+    Load load{keys.front(), bytes_max};
+    const auto load_one = [&](std::size_t i) { return load_from(requests[i].first, requests[i].second, load); };
     co_return co_await for_each_at_once(client_.runtime.executor, requests.size(), load_one, kStateRequestsAtOnce);
 }
 
-Task<Result<void>> StateTable::load_from(SegmentId partition, std::span<const KeyState> states) {
+Task<Result<void>> StateTable::load_from(SegmentId partition, std::span<KeyState* const> states, Load& load) {
+    if (!load.wants(states.front())) co_return ok();
     std::vector<StagedBatch::Row> wanted;
-    for (const KeyState& one : states) wanted.push_back({*one.key, {}});
+    for (const KeyState* one : states) wanted.push_back({one->row_name(), {}});
     table::Batch batch;
     add_entries(wanted, table_.layout().key_bytes(), batch);
     std::vector<wire::TableKey> keys;
@@ -168,25 +163,38 @@ Task<Result<void>> StateTable::load_from(SegmentId partition, std::span<const Ke
     auto rows = co_await table_.get_all(partition, std::move(keys));
     // The states are too large for one reply.
     if (!rows && rows.error().is(ErrorCode::kInvalidArgument) && states.size() > 1) {
-        MR_CO_TRY_VOID(co_await load_from(partition, states.first(states.size() / 2)));
-        co_return co_await load_from(partition, states.subspan(states.size() / 2));
+        MR_CO_TRY_VOID(co_await load_from(partition, states.first(states.size() / 2), load));
+        co_return co_await load_from(partition, states.subspan(states.size() / 2), load);
     }
     if (!rows) co_return rows.error();
-    for (std::size_t i = 0; i < states.size(); ++i) {
-        if (std::optional<TableEntry>& row = (*rows)[i]) *states[i].state = std::move(row->value);
+    for (std::size_t i = 0; i < states.size() && load.wants(states[i]); ++i) {
+        KeyState& one = *states[i];
+        if (std::optional<TableEntry>& row = (*rows)[i]) {
+            load.room -= std::min(load.room, row->value.size());
+            if (!one.hashed_name.empty()) {
+                Result<std::string> state = decode_hashed_row(one.key, row->value);
+                if (!state) co_return std::move(state).error().while_doing("reading " + table_.subject());
+                row->value = std::move(*state);
+            }
+            one.state = std::move(row->value);
+        }
+        one.is_loaded = true;
     }
     co_return ok();
 }
 
-void StateTable::prepare(const std::vector<KeyState>& changes, EventEnd last_event) {
+void StateTable::prepare(const std::vector<KeyState*>& changes, EventEnd last_event) {
     // By partition, with the removals apart.
     std::map<std::pair<std::size_t, bool>, std::vector<StagedBatch::Row>> groups;
+    encoded_.clear();
     for (std::size_t i = 0; i < changes.size(); ++i) {
-        const KeyState& soon = changes[std::min(i + kPrefetchedKeys, changes.size() - 1)];
-        __builtin_prefetch(soon.key);
-        __builtin_prefetch(soon.state);
-        const auto& [key, state] = changes[i];
-        groups[{partition_of(*key), !*state}].push_back({*key, *state ? std::string_view{**state} : ""});
+        const KeyState* soon = changes[std::min(i + kPrefetchedKeys, changes.size() - 1)];
+        __builtin_prefetch(&soon->key);
+        __builtin_prefetch(&soon->hashed_name);
+        const KeyState& one = *changes[i];
+        std::string_view value = one.state ? std::string_view{*one.state} : "";
+        if (one.state && !one.hashed_name.empty()) value = encoded_.emplace_back(encode_hashed_row(one.key, value));
+        groups[{partition_of(one.row_name()), !one.state}].push_back({one.row_name(), value});
     }
     jobs_.clear();
     for (auto& [group, rows] : groups) {
@@ -230,6 +238,7 @@ Task<Result<void>> StateTable::stage(Membership stay) {
 
 Task<Result<void>> StateTable::apply() {
     std::vector<Job> jobs = std::exchange(jobs_, {});
+    const std::deque<std::string> encoded = std::exchange(encoded_, {});
     if (jobs.empty()) co_return ok();
     MR_LOG_DEBUG("a commit of states is decided", {"batches", jobs.size()});
     const auto apply_one = [&](std::size_t i) -> Task<Result<void>> {

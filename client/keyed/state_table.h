@@ -5,6 +5,7 @@
 // Thread rule: executor-confined. Lifetime: the client core outlives it.
 #pragma once
 
+#include <deque>
 #include <map>
 #include <memory>
 
@@ -15,10 +16,15 @@
 
 namespace millrace::client::keyed {
 
-// A key, and the memory of its state.
+// A key in a worker's cache.
 struct KeyState {
-    const std::string* key = nullptr;
-    std::optional<std::string>* state = nullptr;
+    std::string key;
+    std::optional<std::string> state{};
+    bool is_loaded = false;
+    bool is_changed = false;
+    std::string hashed_name{};  // empty if the key names its row
+
+    const std::string& row_name() const { return hashed_name.empty() ? key : hashed_name; }
 };
 
 class StateTable final : public group::CommitPartner {
@@ -29,12 +35,11 @@ public:
     StateTable(ClientCore& client, GroupName group, table::Layout layout)
         : client_{client}, group_{std::move(group)}, table_{client, window_, std::move(layout), {}} {}
 
-    // Any thread. kInvalidArgument: the key can have no row of its own.
-    Result<void> check_key(const std::string& key) const;
-    // Reads the states of these keys.
-    Task<Result<void>> load(std::vector<KeyState> keys);
+    // Reads the states of these keys, and marks them as loaded. Once they have `bytes_max`, it leaves the rest out, but
+    // never the first key.
+    Task<Result<void>> load(std::vector<KeyState*> keys, std::size_t bytes_max);
     // Takes the changes for the next commit. They must stay as they are until it has ended.
-    void prepare(const std::vector<KeyState>& changes, EventEnd last_event);
+    void prepare(const std::vector<KeyState*>& changes, EventEnd last_event);
 
     std::string name() const override { return table_.layout().name.to_string(); }
     Task<Result<void>> stage(Membership stay) override;
@@ -52,9 +57,15 @@ private:
         StagedBatch batch;
         Slot* slot = nullptr;
     };
+    struct Load {
+        const KeyState* first = nullptr;
+        std::size_t room = 0;
+
+        bool wants(const KeyState* key) const { return room > 0 || key == first; }
+    };
 
     std::size_t partition_of(const std::string& key);
-    Task<Result<void>> load_from(SegmentId partition, std::span<const KeyState> states);
+    Task<Result<void>> load_from(SegmentId partition, std::span<KeyState* const> states, Load& load);
     // These change a slot together with `rows`, on the condition of its version.
     Task<Result<void>> put(Slot& slot, Bytes value, std::vector<StagedBatch::Row> rows = {});
     Task<Result<void>> remove(Slot& slot, std::vector<StagedBatch::Row> rows = {});
@@ -73,6 +84,7 @@ private:
     table::TableCore table_;
     std::string padded_;                                           // scratch space
     std::vector<Job> jobs_;                                        // of the next commit
+    std::deque<std::string> encoded_;                              // the values of its rows with hashed names
     SlotName stay_;                                                // to which `slots_` belong
     std::map<std::pair<std::size_t, std::uint32_t>, Slot> slots_;  // by partition and index
 };

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "client/keyed/worker_core.h"
+#include "common/telemetry/log.h"
 
 namespace millrace::client::keyed {
 
@@ -26,10 +27,13 @@ public:
 
     Result<Outcome> process(std::chrono::milliseconds timeout) override {
         MR_TRY_VOID(check_usable());
-        // This error stays if the handler throws, because it may have changed a state by half.
-        failure_.emplace(ErrorCode::kFailedPrecondition, "the worker's handler has thrown an exception");
-        Result<Outcome> outcome = work(timeout);
-        failure_.reset();
+        Result<Outcome> outcome = Outcome::kWorked;
+        try {
+            outcome = work(timeout);
+        } catch (...) {
+            note_exception();
+            throw;
+        }
         is_idle_ = outcome && *outcome == Outcome::kTimedOut;
         if (outcome || is_truncation_) return outcome;
         failure_ = outcome.error();
@@ -41,8 +45,7 @@ public:
     Result<void> close() override {
         if (has_left_ && !failure_) return ok();
         MR_TRY_VOID(check_usable());
-        Result<void> done = handle_gathered();
-        if (done) done = block_on<void>(client_.home, [this] { return core_->commit(); });
+        Result<void> done = block_on<void>(client_.home, [this] { return core_->commit(); });
         const Result<void> left = leave();
         if (done) done = left;
         if (!done) failure_ = done.error();
@@ -54,7 +57,9 @@ public:
         inbox().when_ready(posted(client_.home, std::move(ready)), !is_idle_);
     }
     void interrupt() override {
-        if (!ForkWatch::is_child()) inbox().interrupt();
+        if (ForkWatch::is_child()) return;
+        core_->interrupt();
+        inbox().interrupt();
     }
     ReaderStats stats() const override { return ForkWatch::is_child() ? ReaderStats{} : core_->member().stats(); }
 
@@ -68,6 +73,17 @@ private:
         if (client_.home.is_here())
             return Error{ErrorCode::kFailedPrecondition, "a worker may wait, so a callback must not use it"};
         return ok();
+    }
+
+    // The worker is unusable afterwards, because the handler may have changed a state by half.
+    void note_exception() {
+        failure_ = core_->about_running_event(
+            {ErrorCode::kFailedPrecondition, "the worker's handler has thrown an exception"});
+        // The exception may end the program, so only the log can name the event.
+        (void)block_on<void>(client_.home, [this]() -> Task<Result<void>> {
+            MR_LOG_WARN("a worker has failed", {"reason", *failure_});
+            co_return ok();
+        });
     }
 
     Result<void> leave() {
@@ -86,8 +102,9 @@ private:
             if (!found || *found == Outcome::kEndOfStream || now >= end || !inbox().wait(end - now)) return found;
         }
         Result<void> done = load();
-        // A store answers so at once for a table that it has lost, and a retry would spin without a sign.
-        if (!done && done.error().is(ErrorCode::kInternal)) return done.error();
+        // A lost table and a damaged row fail so at once, and a retry would spin without a sign.
+        if (!done && (done.error().is(ErrorCode::kInternal) || done.error().is(ErrorCode::kCorrupt)))
+            return done.error();
         if (done) MR_TRY_VOID(handle());
         if (done && core_->is_commit_due()) done = block_on<void>(client_.home, [this] { return core_->commit(); });
         if (!done && !is_worth_retry(done.error())) return done.error();
@@ -102,10 +119,6 @@ private:
         const Result<void> handled = core_->handle();
         if (handled) return ok();
         return block_on<void>(client_.home, [&] { return core_->confirm(handled.error()); });
-    }
-    Result<void> handle_gathered() {
-        MR_TRY_VOID(load());
-        return handle();
     }
 
     ClientCore& client_;

@@ -38,6 +38,11 @@ Result<bool> is_stored_whole(const EventRecord& record) {
     return too_large_for_topic(is_plain ? record.value->size() : bytes - wire::kEventHeaderBytes);
 }
 
+Error too_large_for_stream(std::size_t bytes) {
+    return {ErrorCode::kTooLarge, "an event of " + std::to_string(bytes) + " bytes; the largest is " +
+                                      std::to_string(kMaxEventBytes) + " (1 GiB)"};
+}
+
 Error too_large_for_topic(std::size_t bytes) {
     return {ErrorCode::kTooLarge,
             "an event of " + std::to_string(bytes) +

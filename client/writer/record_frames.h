@@ -23,6 +23,7 @@ std::size_t record_head_bytes(const EventRecord& record);
 // Whether a topic stores the record whole. A record that has only a value becomes a plain event.
 // Errors: kTooLarge, kInvalidArgument (the timestamp).
 Result<bool> is_stored_whole(const EventRecord& record);
+Error too_large_for_stream(std::size_t bytes);
 Error too_large_for_topic(std::size_t bytes);
 // Appends the frame without the value.
 void put_record_head(const EventRecord& record, WallTime now, ByteBuffer& out);

@@ -106,10 +106,7 @@ Result<bool> WriterCore::stage(std::optional<double> position, std::string_view 
                                EventWriter::Acknowledged acknowledged, Staging::WhenFull when_full,
                                ByteView record_head, std::optional<std::string_view> key) {
     if (ForkWatch::is_child()) return forked_error();
-    if (payload.size() > kMaxEventBytes) {
-        return Error{ErrorCode::kTooLarge, "an event of " + std::to_string(payload.size()) + " bytes; the largest is " +
-                                               std::to_string(kMaxEventBytes) + " (1 GiB)"};
-    }
+    if (payload.size() > kMaxEventBytes) return too_large_for_stream(payload.size());
     if (is_topic() && record_head.empty()) MR_TRY_VOID(is_stored_whole({key, payload}));
     MR_TRY(const Staging::Written written,
            staging_.write(position, payload, std::move(acknowledged), when_full, record_head, key));

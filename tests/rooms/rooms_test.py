@@ -60,6 +60,7 @@ OUTSIDE = [
     (
         r"<openssl/",
         (
+            "client/keyed/state_rows.cc",
             "common/auth/",
             "common/tls/",
             "segmentstore/log/bookie_protocol/",

@@ -17,7 +17,7 @@ inline constexpr long kAlertEvery = 1000;
 // A reading looks like "machine-17 20.5". The machine is its routing key.
 inline std::string machine_of(std::string_view reading) { return std::string{reading.substr(0, reading.find(' '))}; }
 
-// A key that the table refuses would stop every counter, so the gateway lets only these names in.
+// Each name gets a row for good, so the gateway keeps garbage out.
 inline bool is_machine(std::string_view name) {
     const auto is_allowed = [](unsigned char c) { return std::isalnum(c) != 0 || c == '-' || c == '.' || c == '_'; };
     return !name.empty() && name.size() <= 64 && std::ranges::all_of(name, is_allowed);

@@ -12,6 +12,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "common/base/result.h"
@@ -26,30 +27,50 @@ inline constexpr std::size_t kMaxStateBytes = 1'000'000;
 // One key, during one call of the handler.
 class KeyContext {
 public:
-    KeyContext(const std::string& name_in, std::optional<std::string>& state_in) : name{name_in}, state{state_in} {}
+    KeyContext(const std::string& name_in, std::optional<std::string>& state_in, std::size_t stored_key_bytes = 0)
+        : name{name_in}, state{state_in}, stored_key_bytes_{stored_key_bytes} {}
 
     const std::string& name;
-    // Empty for a new key. Emptying it removes the key's row. At most kMaxStateBytes.
+    // Empty for a new key. Emptying it removes the key's row. A state that is too large ends the worker.
     std::optional<std::string>& state;
 
+    // Sets `state`, or returns kTooLarge and changes nothing.
+    Result<void> set_state(std::string value) {
+        MR_TRY_VOID(check_state_size(value.size()));
+        state = std::move(value);
+        return ok();
+    }
+    // A state has up to kMaxStateBytes. A key that cannot name its row is stored with the state, and counts too.
+    Result<void> check_state_size(std::size_t bytes) const {
+        if (stored_key_bytes_ + bytes <= kMaxStateBytes) return ok();
+        return Error{ErrorCode::kTooLarge, "a state has " + std::to_string(stored_key_bytes_ + bytes) +
+                                               (stored_key_bytes_ > 0 ? " bytes with its key" : " bytes") +
+                                               "; the most is 1,000,000"};
+    }
+
     // Writes an event to the stream StateOptions::outputs[output]. It becomes visible with the commit.
+    // kTooLarge: that stream does not take the event; nothing is written, and the handler may go on.
     virtual Result<void> write(std::size_t output, std::string_view routing_key, std::string_view payload) = 0;
 
 protected:
     ~KeyContext() = default;
+
+private:
+    std::size_t stored_key_bytes_;
 };
 
 struct StateOptions {
     // Holds the committed state of each key, for one group. Others may read it, but must not write to it. The worker
-    // creates it if necessary, with `key_bytes` (32 .. 256) for the longest key.
+    // creates it if necessary, with row names of `key_bytes` (32 .. 256). A longer key is stored under a hash.
     TableName table{};
     std::vector<StreamName> outputs{};  // up to 64
-    // Returns the routing key with which the event was written. A topic needs none, because its events have their keys.
+    // Returns the routing key with which the event was written. A topic needs none, because its events have their keys;
+    // a record without a key has the empty one.
     std::function<std::string(const Event&)> key{};
     // An error ends the worker, and the group repeats the events since its last commit.
     std::function<Result<void>(const Event&, KeyContext&)> handle{};
     int key_bytes = 64;
-    // Bounds the cached states and the uncommitted output, apart from those of 1,000 events. 64 KiB or more.
+    // Bounds the cached states and the uncommitted output. A commit frees memory once they exceed it. 64 KiB or more.
     std::size_t memory_bytes = 64 * 1024 * 1024;
     // How often the worker commits. 10 ms .. 1 h.
     std::chrono::milliseconds commit_interval{1'000};
@@ -65,10 +86,12 @@ public:
     virtual ~StateWorker() = default;
 
     enum class Outcome : std::uint8_t { kWorked, kTimedOut, kEndOfStream };
-    // Waits up to `timeout` for events, and runs the handler for up to 1,000 of them on this thread. It also waits for
-    // the table, and for a commit that is due. After a failure that can pass, it repeats the uncommitted events.
-    // Errors: those of GroupReader::next() and of the handler; kInvalidArgument (a key is too long, or is not its
-    // event's routing key), kTooLarge (a state), kFailedPrecondition (the group was reset, and the table was not).
+    // Waits up to `timeout` for events, and runs the handler on this thread: for at most 1,000 events, and only until
+    // 10 ms have passed or interrupt() is called. It also waits for the table, and for a commit that is due. After a
+    // failure that can pass, it repeats the uncommitted events.
+    // Errors: those of GroupReader::next() and of the handler; kInvalidArgument (a key does not belong to its event's
+    // segment), kTooLarge (a state), kFailedPrecondition (the group was reset, and the table was not). An error about
+    // an event ends with the command that skips it.
     // Except for kTruncated, an error means that the worker has failed permanently.
     virtual Result<Outcome> process(std::chrono::milliseconds timeout) = 0;
     // Commits and leaves the group.

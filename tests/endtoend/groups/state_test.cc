@@ -7,9 +7,14 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "client/group/skips.h"
+#include "client/keyed/state_rows.h"
 #include "client/keyed/worker_core.h"
 #include "client/streams/topic_calls.h"
 #include "client/table/calls.h"
+#include "client/writer/topic_check.h"
+#include "common/model/routing_hash.h"
+#include "common/model/segment_words.h"
 #include "tests/endtoend/groups/bookmark_world.h"
 #include "tests/sim/scoped_mutant.h"
 #include "tests/sim/seeded_test.h"
@@ -17,12 +22,23 @@
 namespace millrace::testing {
 namespace {
 
-using namespace std::chrono_literals;
+using namespace std::literals;
 using client::keyed::WorkerCore;
 using ::testing::HasSubstr;
 
 const TableName kStates{"s", "states"};
 const StreamName kResults{"s", "results"};
+// Some would share a row with "a1", with each other, or with the workers' own rows.
+const std::array kUnusualKeys{""s,
+                              "\0"s,
+                              "a1\0"s,
+                              "a1\0\0"s,
+                              "\xff\xfe"s,
+                              "#millrace-group"s,
+                              "#millrace/"s + std::string(22, 'x'),
+                              std::string(64, 'k'),
+                              std::string(65, 'k'),
+                              std::string(1000, 'k')};
 
 // Returns the output for the key's event of this number.
 std::string advance_state(std::optional<std::string>& state, const std::string& key, int number) {
@@ -30,8 +46,8 @@ std::string advance_state(std::optional<std::string>& state, const std::string& 
     const unsigned long before = state ? std::stoul(*state) : 0;
     // Large states make a small cache evict them.
     state = std::to_string((before * 31 + static_cast<unsigned long>(number)) % 1'000'003) +
-            std::string(key.size() > 2 ? 20'000 : 0, ' ');
-    if ((number + key.back()) % 11 == 0) state.reset();
+            std::string(key.size() == 3 ? 20'000 : 0, ' ');
+    if ((number + (key.empty() ? 0 : key.back())) % 11 == 0) state.reset();
     return output.substr(0, output.find_last_not_of(' ') + 1);
 }
 
@@ -81,6 +97,16 @@ public:
             app.gone = true;
         });
         return app;
+    }
+
+    Task<Result<void>> write_unusual_keys() {
+        client::WriterCore& writer = *writers.at(kFirst);
+        const int number = ++unusual_writes_;
+        for (const std::string& key : kUnusualKeys) {
+            written.emplace(key, number);
+            MR_CO_TRY_VOID(writer.write(routing_position(key), key + " " + std::to_string(number), {}));
+        }
+        co_return co_await writer.flush(writer.staging().begin_flush());
     }
 
     std::string error_of(const GroupApp& app) {
@@ -136,7 +162,9 @@ public:
     }
 
     std::optional<std::string> row_of(const std::string& key) {
-        const auto row = must(table().get(table().layout().batch(TableKey{key}).value()));
+        const std::string name = client::keyed::hashed_row_name(key, 64);
+        const auto row = must(table().get(table().layout().batch(TableKey{name.empty() ? key : name}).value()));
+        if (row && !name.empty()) return client::keyed::decode_hashed_row(key, row->value).value();
         return row ? std::optional{row->value} : std::nullopt;
     }
 
@@ -149,6 +177,7 @@ public:
 
     std::map<const GroupApp*, MonotonicTime> committing_since;
     std::chrono::nanoseconds commit_took = 1ms;  // the last one without a fault
+    std::size_t most_memory = 0;
 
 private:
     Task<Result<void>> work(GroupApp& app, WorkerCore& worker) {
@@ -159,8 +188,12 @@ private:
             app.at_end = outcome == StateWorker::Outcome::kEndOfStream;
             Result<void> done = ok();
             if (worker.lacks_rows()) done = co_await worker.load();
+            // No simulated time can pass within a step, so a slow handler gets one event, and the time passes
+            // afterwards.
+            if (app.work > 0ms && !worker.is_commit_due()) worker.interrupt();
             if (const Result<void> handled = done ? worker.handle() : ok(); !handled)
                 MR_CO_TRY_VOID(co_await worker.confirm(handled.error()));
+            most_memory = std::max(most_memory, worker.memory_used());
             if (done && (worker.is_commit_due() || leaves)) {
                 const MonotonicTime began = committing_since[&app] = clock.now();
                 done = co_await worker.commit();
@@ -168,11 +201,12 @@ private:
                 if (done && clock.now() > began && clock.now() - began < 200ms) commit_took = clock.now() - began;
             }
             if (leaves || (!done && !client::is_worth_retry(done.error()))) co_return done;
-            co_await sleep_for(clock, outcome == StateWorker::Outcome::kWorked ? 1ms : 50ms);
+            co_await sleep_for(clock, outcome == StateWorker::Outcome::kWorked ? 1ms + app.work : 50ms);
         }
         co_return ok();
     }
 
+    int unusual_writes_ = 0;
     client::table::SendWindow window_;
     std::optional<client::table::TableCore> table_;
 };
@@ -194,6 +228,7 @@ public:
         }
         cluster.set_own_faults(draw(0, 1) > 0);
         keep_doing(700, [this] { return write(kFirst, 14); });
+        keep_doing(2000, [this] { return write_unusual_keys(); });
         keep_doing(6000,
                    [this] { return scale(draw(0, 3) == 0 ? kResults : kFirst, draw(0, 100), draw(1, 2), draw(1, 3)); });
         for (int step = 0; step < 20; ++step) {
@@ -232,7 +267,8 @@ private:
             if (draw(0, 2) == 0) options.memory_bytes = 64 * 1024;
             options.commit_interval = draw(100, 1500) * 1ms;
             options.takeover_timeout = draw(2, 3) * 1s;
-            return (void)start_worker(options);
+            start_worker(options).work = draw(0, 2) == 0 ? 50ms : 0ms;
+            return;
         }
         GroupApp& app = *living[draw(0, std::ssize(living) - 1)];
         // Each moment of a commit is equally likely.
@@ -269,6 +305,7 @@ bool is_caught(const char* mistake) {
 TEST(StateSimMutants, ARecoveryThatAppliesNothing) { EXPECT_TRUE(is_caught("state.recover_nothing")); }
 TEST(StateSimMutants, ARecoveryThatAppliesEverything) { EXPECT_TRUE(is_caught("state.recover_uncommitted")); }
 TEST(StateSimMutants, ACacheThatOutlivesItsSegment) { EXPECT_TRUE(is_caught("state.keep_moved_states")); }
+TEST(StateSimMutants, ACommitThatPassesWaitingEvents) { EXPECT_TRUE(is_caught("state.commit_waiting_events")); }
 
 // Later events mend a stale row unless the frozen worker wakes after them, so these freezes are not left to chance.
 TEST(StateSimMutants, AFrozenWorkerThatAppliesWithoutAVersion) {
@@ -297,26 +334,106 @@ TEST(KeyedState, RefusesAKeyThatIsNotTheRoutingKey) {
     StateOptions options = counting_options();
     options.key = [](const Event&) { return "all"; };
     options.handle = [](const Event&, KeyContext&) { return ok(); };
-    EXPECT_THAT(test.error_of(test.start_worker(options)), HasSubstr("must be the event's routing key"));
-    options.key = [](const Event&) { return std::string(65, 'k'); };
-    EXPECT_THAT(test.error_of(test.start_worker(options)), HasSubstr("longer than the 64 bytes"));
+    EXPECT_THAT(test.error_of(test.start_worker(options)), HasSubstr("must return the routing key"));
     EXPECT_EQ(test.finish_and_check(), "");
 }
 
-// Writes each of 14 keys to the topic before and after it gets a third partition.
-void write_across_a_growth(StateWorld& test) {
-    client::WriterCore& writer = *test.writers.at(kFirst);
-    for (int number = 1; number <= 2; ++number) {
-        if (number == 2) test.must(client::set_partitions(test.operator_process.core, kFirst, 3, false, false));
-        test.must<void>([&]() -> Task<Result<void>> {
-            for (int i = 0; i < 14; ++i) {
-                const std::string key = "a" + std::to_string(i);
-                test.written.emplace(key, number);
-                MR_CO_TRY_VOID(writer.write_record({key, key + " " + std::to_string(number)}, {}));
-            }
-            co_return co_await writer.flush(writer.staging().begin_flush());
-        }());
+TEST(KeyedState, KeepsKeysOfAnyBytesAndLengthApart) {
+    StateWorld test;
+    // The second worker reads the rows of the first.
+    for (int round = 0; round < 2; ++round) {
+        test.must(test.write(kFirst, 2));
+        test.must(test.write_unusual_keys());
+        GroupApp& worker = test.start_worker();
         test.world.run_for(3s);
+        test.leave(worker);
+    }
+    EXPECT_EQ(test.finish_and_check(), "");
+}
+
+TEST(KeyedState, ASlowHandlerCommitsAndStopsOnTime) {
+    StateWorld test;
+    for (int round = 0; round < 50; ++round) test.must(test.write(kFirst, 10));
+    GroupApp& slow = test.start_worker();
+    slow.work = 25ms;
+    test.world.run_for(4s);
+    EXPECT_GT(test.must(payloads_of(test.operator_process.core, kResults)).size(), 50U);
+    slow.wants_to_leave = true;
+    EXPECT_TRUE(test.world.run_until([&] { return slow.gone; }, 1s));
+    EXPECT_LT(test.must(payloads_of(test.operator_process.core, kResults)).size(), 250U);
+    EXPECT_EQ(test.finish_and_check(), "");
+}
+
+TEST(KeyedState, LargeStatesKeepToTheMemory) {
+    StateWorld test;
+    StateOptions options = counting_options();
+    options.memory_bytes = 1'000'000;
+    int handled = 0;
+    options.handle = [&](const Event&, KeyContext& key) {
+        EXPECT_EQ(key.state.has_value(), ++handled > 60);
+        return key.set_state(std::string(50'000, 'x'));
+    };
+    for (int round = 1; round <= 2; ++round) {
+        test.must(test.write(kFirst, 60));
+        GroupApp& worker = test.start_worker(options);
+        EXPECT_TRUE(test.world.run_until([&] { return handled == 60 * round; }, 1min));
+        test.leave(worker);
+    }
+    EXPECT_LT(test.most_memory, 1'400'000U);
+}
+
+TEST(KeyedState, PausesBeforeItRepeatsAFailedCommit) {
+    StateWorld test;
+    const auto worker = test.must(WorkerCore::join(test.operator_process.core, kGroup, counting_options()));
+    test.must(worker->leave());
+    int commits = 0;
+    for (const MonotonicTime end = test.world.clock().now() + 10s; test.world.clock().now() < end && commits < 100;
+         ++commits)
+        EXPECT_FALSE(test.run(worker->commit()).ok());
+    EXPECT_LT(commits, 20);
+}
+
+// Writes the next event of 14 keys to the topic. With `stale`, it places them as a producer with that routing does.
+void write_records(StateWorld& test, int number, const TopicKeys& stale = nullptr) {
+    client::WriterCore& writer = *test.writers.at(kFirst);
+    test.must<void>([&]() -> Task<Result<void>> {
+        for (int i = 0; i < 14; ++i) {
+            const std::string key = "a" + std::to_string(i);
+            test.written.emplace(key, number);
+            const auto position = stale ? std::optional{stale->position_of(as_bytes(key))} : std::nullopt;
+            MR_CO_TRY_VOID(writer.write_record({key, key + " " + std::to_string(number)}, {}, true, position));
+        }
+        co_return co_await writer.flush(writer.staging().begin_flush());
+    }());
+    test.world.run_for(3s);
+}
+
+void grow_topic(StateWorld& test, int partitions) {
+    test.must(client::set_partitions(test.operator_process.core, kFirst, partitions, false, false));
+}
+
+void write_across_growths(StateWorld& test) {
+    write_records(test, 1);
+    grow_topic(test, 3);
+    write_records(test, 2);
+    grow_topic(test, 5);
+    write_records(test, 3);
+}
+
+// Two segments would have a state for one key, and overwrite each other's.
+TEST(KeyedState, StopsAtARecordOfAProducerThatMissedNewPartitions) {
+    for (const bool is_live : {false, true}) {
+        StateWorld test{1, true, true};
+        client::ControllerClient& controller = test.operator_process.core.controller;
+        const TopicKeys stale = test.must(client::ask_topic_state(controller, kFirst, controller.normally())).keys;
+        const GroupApp* early = is_live ? &test.start_worker() : nullptr;
+        write_records(test, 1);
+        grow_topic(test, 3);
+        test.world.run([&] { return test.writers.at(kFirst)->stop(); });
+        test.writers[kFirst] = test.must(client::WriterCore::open(test.operator_process.core, kFirst, {}));
+        write_records(test, 2, stale);
+        if (!is_live) grow_topic(test, 5);
+        EXPECT_THAT(test.error_of(is_live ? *early : test.start_worker()), HasSubstr("the topic has 3 partitions"));
     }
 }
 
@@ -324,7 +441,7 @@ TEST(KeyedState, FollowsTheKeysOfATopicThatGrows) {
     for (const bool is_live : {false, true}) {
         StateWorld test{1, true, true};
         if (is_live) test.start_worker();
-        write_across_a_growth(test);
+        write_across_growths(test);
         test.start_worker();
         EXPECT_EQ(test.finish_and_check(), "") << is_live;
     }
@@ -335,7 +452,7 @@ TEST(KeyedState, RefusesATopicThatHasGrownWithoutABarrier) {
     for (const bool is_live : {false, true}) {
         StateWorld test{1, true, true};
         const GroupApp* early = is_live ? &test.start_worker() : nullptr;
-        write_across_a_growth(test);
+        write_across_growths(test);
         EXPECT_THAT(test.error_of(is_live ? *early : test.start_worker()), HasSubstr("below feature level 6"));
     }
 }
@@ -351,13 +468,50 @@ TEST(KeyedState, AFailedHandlerOrAHugeStateCommitsNothing) {
         return ok();
     };
     options.commit_interval = 1h;
-    EXPECT_EQ(test.error_of(test.start_worker(options)), "bad event");
+    EXPECT_THAT(test.error_of(test.start_worker(options)), ::testing::StartsWith("bad event. The event is"));
     options.handle = [](const Event&, KeyContext& key) {
         key.state.emplace(kMaxStateBytes + 1, 'x');
         return ok();
     };
     EXPECT_THAT(test.error_of(test.start_worker(options)), HasSubstr("the most is 1,000,000"));
     EXPECT_EQ(test.finish_and_check(), "");
+}
+
+TEST(KeyedState, AnErrorNamesTheEventToSkip) {
+    StateWorld test;
+    test.must(test.write_unusual_keys());
+    StateOptions options = counting_options();
+    Event bad;
+    options.handle = [&, count = options.handle](const Event& event, KeyContext& key) -> Result<void> {
+        if (key.name != "\xff\xfe") return count(event, key);
+        bad = event;
+        return Error{ErrorCode::kIo, "bad event"};
+    };
+    const std::string error = test.error_of(test.start_worker(options));
+    EXPECT_THAT(error, HasSubstr(R"(the key '\xff\xfe')"));
+    const std::string place = spell_segment(bad.segment) + "@" + std::to_string(bad.offset);
+    EXPECT_THAT(error, HasSubstr("`millrace group skip s/g " + place + "`"));
+    test.must(client::group::skip_event(test.operator_process.core, kGroup, kFirst, bad));
+    test.written.erase({"\xff\xfe", 1});
+    EXPECT_EQ(test.finish_and_check(), "");
+}
+
+TEST(KeyedState, TheHandlerCanSetAsideWhatIsTooLarge) {
+    StateWorld test{1, true, true};
+    const StreamName topic{"s", "large"};
+    test.must(client::create_topic(test.operator_process.core, topic.scope, topic.stream, {.partitions = 1}));
+    write_records(test, 1);
+    StateOptions options = counting_options();
+    options.outputs.push_back(topic);
+    options.handle = [count = options.handle](const Event& event, KeyContext& key) {
+        EXPECT_EQ(key.write(1, key.name, std::string(8 * 1024 * 1024, 'x')).error().code(), ErrorCode::kTooLarge);
+        EXPECT_EQ(key.set_state(std::string(kMaxStateBytes + 1, 'x')).error().code(), ErrorCode::kTooLarge);
+        return count(event, key);
+    };
+    const GroupApp& worker = test.start_worker(options);
+    test.world.run_for(5s);
+    EXPECT_FALSE(worker.gone);
+    EXPECT_EQ(test.compare_states_with_output(), "");
 }
 
 TEST(KeyedState, AResetStopsTheWorkersUntilTheUserKeepsOrDeletesTheStates) {
@@ -453,6 +607,11 @@ TEST(KeyedState, DecodesTheExampleOfItsFormatAndRefusesEveryFlippedBit) {
         flipped[bit / 8] = static_cast<char>(flipped[bit / 8] ^ (1 << bit % 8));
         EXPECT_FALSE(decode_staged(as_bytes(flipped)).ok());
     }
+    EXPECT_EQ(to_hex(as_bytes(hashed_row_name("a\0"sv, 64))),
+              to_hex(as_bytes("#millrace="sv)) + "ffe9aaeaa2a2d5048174df0b80599ef0");
+    EXPECT_EQ(to_hex(as_bytes(encode_hashed_row("a\0"sv, "17"))), "010200000061003137");
+    EXPECT_FALSE(decode_hashed_row("b", encode_hashed_row("a", "17")).ok());
+    for (const std::string& key : {""s, "a"s, "\0a"s, std::string(64, 'k')}) EXPECT_EQ(hashed_row_name(key, 64), "");
     const SlotName name{7, 300, 2, 5};
     EXPECT_EQ(parse_slot_key(slot_key(name, 64)), name);
 }
