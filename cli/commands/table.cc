@@ -10,6 +10,7 @@
 #include "cli/input/table_input.h"
 #include "cli/render/table_entries.h"
 #include "cli/render/text_table.h"
+#include "client/keyed/state_rows.h"
 #include "common/base/text.h"
 #include "server/frontend/json_text.h"
 #include "server/os/files.h"
@@ -78,7 +79,7 @@ public:
 
     Result<int> get() {
         MR_TRY_VOID(open());
-        MR_TRY(const auto entry, table_->get(arguments_.key));
+        MR_TRY(const auto entry, client::keyed::get_by_real_key(*table_, arguments_.key));
         if (!entry) return Error{ErrorCode::kNotFound, subject() + " has no " + key_subject()};
         if (line_.json()) return print(entry_json(*entry, style()) + "\n");
         return print((format_.hex ? format_.field(entry->value) : entry->value) + (arguments_.raw ? "" : "\n"));
