@@ -15,7 +15,7 @@ else()
 endif()
 
 list(APPEND CMAKE_MODULE_PATH ${PROJECT_SOURCE_DIR}/cmake)
-include(MillraceCompiler)      # clang 22, C++23, warnings, sanitizers, mold, ccache
+include(MillraceCompiler)      # clang 22 or GCC 16, C++23, warnings, sanitizers, mold, ccache
 include(MillraceDependencies)  # libraries from Debian
 include(MillraceRoom)          # millrace_library(), millrace_test()
 

@@ -2,11 +2,16 @@
 #
 # The compiler and its flags, for every target of the tree.
 
-if(NOT CMAKE_CXX_COMPILER_ID STREQUAL "Clang" OR CMAKE_CXX_COMPILER_VERSION VERSION_LESS 22)
+if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 22)
+  set(MILLRACE_PCH_TEMPLATES -fpch-instantiate-templates)
+  # Time stamps inside a precompiled header would make every build look new to ccache.
+  set(MILLRACE_PCH_NO_TIMES "SHELL:-Xclang -fno-pch-timestamp")
+elseif(NOT (MILLRACE_CLIENT_ONLY AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 16))
   message(FATAL_ERROR
     "Millrace needs clang 22 (Debian 12: apt-get install clang-22; scripts/install-build.sh does it) "
     "but found ${CMAKE_CXX_COMPILER_ID} ${CMAKE_CXX_COMPILER_VERSION}. "
     "Configure with a preset (cmake --preset release) or -DCMAKE_CXX_COMPILER=clang++-22. "
+    "GCC 16 builds the client library alone: through FetchContent, or with -DMILLRACE_CLIENT_ONLY=ON. "
     "A project with another compiler uses the installed client library: find_package(Millrace).")
 endif()
 
@@ -74,8 +79,7 @@ elseif(NOT MILLRACE_SANITIZER STREQUAL "")
   message(FATAL_ERROR "MILLRACE_SANITIZER is '${MILLRACE_SANITIZER}'; it can be address, thread or empty.")
 endif()
 
-# Time stamps inside a precompiled header would make every build look new to ccache.
-target_compile_options(millrace_flags INTERFACE "SHELL:-Xclang -fno-pch-timestamp")
+target_compile_options(millrace_flags INTERFACE ${MILLRACE_PCH_NO_TIMES})
 find_program(MILLRACE_CCACHE ccache)
 if(MILLRACE_CCACHE AND NOT MILLRACE_CLIENT_ONLY)
   # With huge pages and larger caches in malloc, clang compiles a tenth faster.

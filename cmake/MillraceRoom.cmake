@@ -22,7 +22,7 @@ endif()
 # millrace_compile(<target> speed|size|once|tests [NO_PCH]): gives a target our flags, and the precompiled header of its level.
 function(millrace_compile target level)
   target_link_libraries(${target} PUBLIC millrace_flags Threads::Threads)
-  target_compile_options(${target} PRIVATE ${MILLRACE_FLAGS_${level}} -fpch-instantiate-templates)
+  target_compile_options(${target} PRIVATE ${MILLRACE_FLAGS_${level}} ${MILLRACE_PCH_TEMPLATES})
   if(NOT "NO_PCH" IN_LIST ARGN)
     target_precompile_headers(${target} REUSE_FROM millrace_pch_${level})
   endif()

@@ -22,7 +22,7 @@ target_include_directories(millrace_proto PRIVATE ${PROJECT_BINARY_DIR}/generate
 target_link_libraries(millrace_proto PUBLIC millrace_base millrace_model protobuf::libprotobuf Threads::Threads)
 target_compile_options(millrace_proto PRIVATE ${MILLRACE_FLAGS_size})
 target_precompile_headers(millrace_proto PRIVATE ${PROJECT_SOURCE_DIR}/cmake/pch_proto.h)
-target_compile_options(millrace_proto PRIVATE -fpch-instantiate-templates "SHELL:-Xclang -fno-pch-timestamp")
+target_compile_options(millrace_proto PRIVATE ${MILLRACE_PCH_TEMPLATES} ${MILLRACE_PCH_NO_TIMES})
 set_target_properties(millrace_proto PROPERTIES UNITY_BUILD OFF)
 file(MAKE_DIRECTORY ${PROJECT_BINARY_DIR}/generated/proto)
 

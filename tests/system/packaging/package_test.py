@@ -326,6 +326,7 @@ class EmbeddingTest(ExamplesTest):
         return "file://" + repository
 
     def test_a_project_that_fetches_the_sources(self):
+        """It uses the machine's default compiler, as such a project does."""
         # Always use the same path, so that the compiler cache hits.
         self.directory = os.path.join(BUILD, "tests", "system", "embedding")
         shutil.rmtree(self.directory, ignore_errors=True)
@@ -345,7 +346,6 @@ class EmbeddingTest(ExamplesTest):
             self.directory,
             "-B",
             build,
-            "-DCMAKE_CXX_COMPILER=clang++-22",
             *launcher,
             f"-DMILLRACE_REPOSITORY={self.repository()}",
             f"-DMILLRACE_EXAMPLES={ROOT}/client/examples",
