@@ -192,6 +192,12 @@ class PackageTest(ExamplesTest):
             command(self.link(COMPILERS[0], text.replace("127.0.0.1:9090", server.controller))), "hello\nworld\n"
         )
 
+    def test_a_program_with_another_layout_of_the_standard_library_does_not_link(self):
+        text = "#include <millrace/client.h>\nint main() { return !millrace::Client::create({}); }\n"
+        for flag in ("-D_GLIBCXX_DEBUG", "-D_GLIBCXX_USE_CXX11_ABI=0"):
+            with self.subTest(flag=flag), self.assertRaisesRegex(AssertionError, r"undefined.*Client::create\[abi:"):
+                self.link("g++", text, flag)
+
     def test_the_page_of_unit_tests_runs_without_a_server(self):
         (text,) = code_of("cpp-testing.md", "c++")
         self.assertEqual(command(self.link(COMPILERS[0], text, "-lmillrace_testing")), "before\nduring\n")
