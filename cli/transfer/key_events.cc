@@ -59,7 +59,9 @@ public:
 
     // The commands use only next().
     Position position() const override { return {}; }
-    void when_ready(Ready ready) override { ready(); }
+    void when_ready(Ready ready) override {
+        if (ready) ready();
+    }
     void interrupt() override {}
     ReaderStats stats() const override { return {}; }
     Result<std::int64_t> lag() override { return Error{ErrorCode::kUnsupported, "a choice of events has no lag"}; }
