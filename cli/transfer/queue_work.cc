@@ -163,7 +163,7 @@ private:
     bool settle(const QueueRecord& record, Queue::Verdict verdict, Time timeout, Time pause = Time{0}) {
         using std::chrono::floor, std::chrono::milliseconds;
         const auto outcomes =
-            queue_.settle({{record.receipt, verdict, floor<milliseconds>(pause)}}, floor<milliseconds>(timeout));
+            queue_.settle({{record.receipt, verdict, floor<milliseconds>(pause), true}}, floor<milliseconds>(timeout));
         return outcomes && outcomes->front() == Queue::Outcome::kDone;
     }
 

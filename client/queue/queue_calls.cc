@@ -22,6 +22,7 @@ using records::QueueRequest;
 constexpr std::chrono::seconds kQueueReplyLimit{15};
 constexpr std::chrono::milliseconds kSettlePause{50};
 constexpr std::chrono::seconds kReturnLimit{2};
+constexpr std::chrono::milliseconds kAnnouncedWaitMax = std::chrono::minutes{1};
 // Longer times would overflow the clock.
 constexpr std::chrono::milliseconds kQueueTimeMax = std::chrono::days{365};
 
@@ -92,9 +93,9 @@ bool has_whole_frames(const QueueReply::Record& run) {
     return rest.empty();
 }
 
-// One attempt, which does not wait.
-Task<Result<QueueReply>> lock_records(ClientCore& client, const GroupName& group, const QueueTake& take) {
-    QueueRequest request;
+// One attempt, which does not wait. `request` names the worker.
+Task<Result<QueueReply>> lock_records(ClientCore& client, const GroupName& group, const QueueTake& take,
+                                      QueueRequest request) {
     request.set_action(QueueRequest::TAKE);
     request.set_limit(static_cast<std::uint32_t>(take.limit));
     request.set_takes_runs(take.takes_runs);
@@ -163,7 +164,8 @@ Queue::Round to_round(QueueReply whole) {
 
 class QueueFace final : public Queue, public KeptAfterFork<QueueFace> {
 public:
-    QueueFace(ClientCore& client, GroupName group) : client_{client}, group_{std::move(group)} {}
+    QueueFace(ClientCore& client, GroupName group, std::uint64_t worker)
+        : client_{client}, group_{std::move(group)}, worker_{worker} {}
     ~QueueFace() override { end_awaits(); }
 
     Result<std::vector<QueueRecord>> take(int limit, std::chrono::milliseconds wait) override {
@@ -221,12 +223,13 @@ private:
             if (count != before) interrupts->noticed = count;
             co_return count == before && !gate.closed();
         };
-        return {limit, std::clamp(wait, {}, kQueueTimeMax), settlements, goes_on, true};
+        return {limit, std::clamp(wait, {}, kQueueTimeMax), settlements, goes_on, true, worker_};
     }
 
     ClientCore& client_;
     const std::shared_ptr<void> client_owner_ = client_.owner.lock();
     const GroupName group_;
+    const std::uint64_t worker_;
     const std::shared_ptr<Interrupts> interrupts_ = std::make_shared<Interrupts>();
 };
 
@@ -242,8 +245,13 @@ Task<Result<QueueReply>> take_from_group(ClientCore& client, GroupName group, Qu
             MR_CO_TRY(const bool goes_on, co_await take.before(takes));
             if (!goes_on) co_return taken;
         }
+        const auto left =
+            std::clamp(std::chrono::ceil<std::chrono::milliseconds>(until - clock.now()), {}, kAnnouncedWaitMax);
+        QueueRequest request;
+        request.set_worker(take.worker);
+        request.set_wait_ms(static_cast<std::uint32_t>(left.count()));
         if (takes) {
-            MR_CO_TRY(QueueReply next, co_await lock_records(client, group, take));
+            MR_CO_TRY(QueueReply next, co_await lock_records(client, group, take, std::move(request)));
             take.settlements = {};
             if (!taken.outcomes().empty()) next.mutable_outcomes()->Swap(taken.mutable_outcomes());
             taken = std::move(next);
@@ -251,13 +259,9 @@ Task<Result<QueueReply>> take_from_group(ClientCore& client, GroupName group, Qu
             takes = taken.ready() > 0;
             continue;
         }
-        const auto slice =
-            std::clamp(std::chrono::ceil<std::chrono::milliseconds>(until - clock.now()), {}, proto::kQueueWaitMax);
-        QueueRequest request;
-        request.set_wait_ms(static_cast<std::uint32_t>(slice.count()));
         MR_CO_TRY(const QueueReply waited, co_await call_queue(client, group, std::move(request)));
         // The server has no room for another waiting call, so this one polls.
-        if (!waited.trouble().empty()) co_await sleep_for(clock, slice);
+        if (!waited.trouble().empty()) co_await sleep_for(clock, std::min(left, proto::kQueueWaitMax));
         takes = waited.ready() > 0 || !waited.trouble().empty() || !taken.trouble().empty();
     }
     // An error would hide the outcomes.
@@ -286,13 +290,17 @@ Task<Result<std::vector<Queue::Outcome>>> settle_in_group(ClientCore& client, Gr
     co_return verdicts.outcomes();
 }
 
-std::unique_ptr<Queue> make_queue(ClientCore& client, GroupName group) {
-    return std::make_unique<QueueFace>(client, std::move(group));
+std::unique_ptr<Queue> make_queue(ClientCore& client, GroupName group, std::uint64_t worker) {
+    return std::make_unique<QueueFace>(client, std::move(group), worker);
 }
 
 Result<std::unique_ptr<Queue>> open_queue(ClientCore& client, const GroupName& group) {
-    MR_TRY_VOID(block_on<QueueReply>(client.home, [&] { return call_queue(client, group, {}); }));
-    return make_queue(client, group);
+    const auto begin = [&]() -> Task<Result<std::uint64_t>> {
+        MR_CO_TRY_VOID(co_await call_queue(client, group, {}));
+        co_return client.runtime.random.between(1, UINT64_MAX);
+    };
+    MR_TRY(const std::uint64_t worker, block_on<std::uint64_t>(client.home, begin));
+    return make_queue(client, group, worker);
 }
 
 }  // namespace millrace::client

@@ -23,6 +23,7 @@ struct QueueTake {
     // returns true.
     std::function<Task<Result<bool>>(bool takes)> before = nullptr;
     bool takes_runs = false;
+    std::uint64_t worker = 0;  // the same in all takes of one worker; 0: unknown
 };
 
 // The reply's frames are whole and checked. After an error, no delivery counts, if the server could learn of it.
@@ -35,7 +36,7 @@ Task<Result<std::vector<Queue::Outcome>>> settle_in_group(ClientCore& client, Gr
                                                           std::chrono::nanoseconds timeout);
 
 // Unlike open_queue(), it does not check that the group exists.
-std::unique_ptr<Queue> make_queue(ClientCore& client, GroupName group);
+std::unique_ptr<Queue> make_queue(ClientCore& client, GroupName group, std::uint64_t worker = 0);
 Result<std::unique_ptr<Queue>> open_queue(ClientCore& client, const GroupName& group);
 
 }  // namespace millrace::client

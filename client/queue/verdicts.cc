@@ -18,6 +18,7 @@ void add_settlement(records::QueueRequest& request, const Queue::Settlement& set
     item.set_verdict(static_cast<std::int32_t>(settlement.verdict == kReturn ? kRelease : settlement.verdict));
     if (settlement.verdict != kReturn) return;
     item.set_is_uncounted(true);
+    item.set_passes_on(settlement.passes_on);
     item.set_pause_ms(static_cast<std::uint32_t>(
         std::clamp<std::chrono::milliseconds>(settlement.pause, {}, proto::kQueuePauseMax).count()));
 }
@@ -46,7 +47,9 @@ void Verdicts::add_to(records::QueueRequest& request) {
         for (expected = first.receipt; joins_ && next < settlements_.size(); ++next) {
             const Queue::Settlement& one = settlements_[next];
             advance_receipt(expected);
-            if (one.receipt != expected || one.verdict != first.verdict || one.pause != first.pause) break;
+            if (one.receipt != expected || one.verdict != first.verdict || one.pause != first.pause ||
+                one.passes_on != first.passes_on)
+                break;
         }
         add_settlement(request, first);
         request.mutable_items()->rbegin()->set_following(static_cast<std::uint32_t>(next - begin - 1));

@@ -66,7 +66,8 @@ std::optional<Window::Lack> Window::lacking(bool may_pay) const {
         const Waiting& waiting = lanes_[lane];
         const auto next = next_in(waiting.unread, lane);
         if (next == waiting.unread.end() || room_in(lane) == 0) continue;
-        const bool is_next = waiting.ready.empty() || (lane == kUsual && next->first < waiting.ready.begin()->first);
+        const bool is_next = next_in(waiting.ready, lane) == waiting.ready.end() ||
+                             (lane == kUsual && next->first < waiting.ready.begin()->first);
         if (const auto lack = lack_of(*next->second, is_next)) return lack;
     }
     if (due_backlogs_.empty() || due_backlogs_.begin()->first >= filled()) return std::nullopt;
@@ -220,6 +221,8 @@ Window::Place Window::erase(Place place) {
     drop(slot);
     sizes_ -= slot.size;
     set_turn(slot, kNoTurn);
+    leave_reply(slot);
+    forget_failure(slot);
     if (slot.is_isolated) --isolated_;
     needed_.erase(slot.offset);
     barriers_.erase(slot.offset);

@@ -13,6 +13,7 @@
 #include <memory>
 #include <optional>
 #include <set>
+#include <span>
 #include <string>
 #include <unordered_map>
 #include <utility>
@@ -41,11 +42,20 @@ public:
         kReturn = 5,       // the worker has ended in order, without a verdict
         kUndelivered = 6,  // the record is not to blame, so the delivery does not count
         kLapse = 7,        // the lock has expired, or its connection is lost; the record may have crashed the worker
+        kPassOn = 8,       // like kUndelivered, but the pause does not hold for a worker that has not tried the record
     };
+    // Names a program that takes records, over all of its locks. 0 stands for an unknown one.
+    using Worker = std::uint64_t;
+    struct Taker {
+        Worker worker;
+        std::span<const Worker> idle;  // these wait for records now
+    };
+    // A record remembers so many of the workers at which it has failed.
+    static constexpr std::size_t kFailedWorkersMax = 3;
     // A record that could be locked waits in one of these.
     enum Lane : std::uint8_t {
         kUsual,
-        kFailedOften,  // such records come in smaller replies, and take turns
+        kFailedOften,  // such records begin with replies of their own, and take turns
         kCrashed,      // its locks keep lapsing, so it comes alone
         kNoLane,
     };
@@ -74,6 +84,8 @@ public:
         std::int32_t value_size = -1;
         std::int32_t headers = 0;
         std::int32_t offset_delta = 0;  // in its stored batch
+        std::uint32_t reply = 0;        // the number of the reply that has locked it, if this window has made that
+        std::uint16_t place = 0;        // in that reply
         std::int16_t deliveries = 0;
         RecordState state = RecordState::kWaiting;
         Lane lane = kNoLane;
@@ -88,6 +100,7 @@ public:
     using Slots = std::vector<const Slot*>;
     // With its places in the indexes.
     static constexpr std::size_t kSlotWeight = 256;
+    static constexpr std::size_t kFailureWeight = 96;
 
     // Starts the times of all locks and pauses afresh.
     Window(Queue& queue, ShareSettings settings, Time now);
@@ -130,7 +143,7 @@ public:
     // Slots take up to half of `bytes`, and their records three quarters. Without `keeps_bytes`, the window only serves
     // a status.
     void set_limit(std::size_t bytes, bool keeps_bytes);
-    std::size_t weight() const { return slots_.size() * kSlotWeight + bytes_; }
+    std::size_t weight() const { return slots_.size() * kSlotWeight + failures_.size() * kFailureWeight + bytes_; }
     std::size_t size() const { return slots_.size(); }
 
     // The unfinished record with the most deliveries, if one has failed.
@@ -186,15 +199,16 @@ public:
     std::size_t failing_ready() const { return failing_ready_; }
     // The next of them. Only the first of a reply may exceed `bytes_max`, or travel alone. With `completes_batch`,
     // records from the stored batch of the last one may exceed `records_max`.
-    Slots choose(std::size_t records_max, std::size_t bytes_max, bool begins_reply = true,
-                 bool completes_batch = false) const;
-    // It may crash its worker or die now, and must not take other records with it.
-    bool travels_alone(const Slot& slot) const;
+    Slots choose(std::size_t records_max, std::size_t bytes_max, bool begins_reply = true, bool completes_batch = false,
+                 const Taker& taker = {}) const;
+    // The record may fail its whole reply, or die now. So the reply must have no records of other partitions.
+    bool is_suspect(const Slot& slot) const { return reply_max(slot) != SIZE_MAX; }
     // Appends batches with exactly these records. REQUIRES: they have bytes.
     static void write(const Slots& slots, ByteBuffer& out);
     // REQUIRES: choose() has just returned the slots, or they are the holder's already.
-    std::vector<QueueRange> lock(const Slots& slots, std::uint64_t holder, Time now);
-    // Affects only the holder's locks between the offsets, and returns their number. Only kUndelivered takes a pause.
+    std::vector<QueueRange> lock(const Slots& slots, std::uint64_t holder, Time now, Worker worker = 0);
+    // Affects only the holder's locks between the offsets, and returns their number. Only kUndelivered and kPassOn take
+    // a pause.
     std::int64_t settle(std::uint64_t holder, std::int64_t first, std::int64_t end, Outcome outcome, Time now,
                         Time pause = {});
 
@@ -204,6 +218,13 @@ public:
     void restart_times(Time now);
 
     const Slot* oldest() const { return slots_.empty() ? nullptr : &slots_.begin()->second; }
+
+    // ---- window_failures.cc: which record is to blame, and which worker gets it next ----
+
+    // Otherwise all workers get the same records.
+    bool has_failures() const { return !failures_.empty(); }
+    // Ends the pauses from kPassOn for the records that one of these workers has not tried.
+    void pass_on(std::span<const Worker> workers, Time now);
 
     // ---- window_dead.cc: the records that no worker has accepted ----
 
@@ -244,6 +265,28 @@ private:
         std::int64_t offset = -1;
         bool is_read = false;
         std::optional<std::string> key{};
+    };
+    // What the failed deliveries of a record have shown. It is not stored.
+    struct Failure {
+        // The earlier a worker comes, the more recently it has failed on the record.
+        std::size_t rank_of(Worker worker) const;
+
+        std::array<Worker, kFailedWorkersMax> workers{};
+        Time saved{0};                // the pauses that it was spared
+        std::uint32_t awaited = 0;    // it was released from this reply, which still has locks
+        std::uint16_t reply_max = 0;  // 0: it may come with any others
+        bool is_in_doubt = false;     // its last failure may have been another record's
+        bool is_singled_out = false;  // a worker has released it, and not its neighbours
+    };
+    // The records of one take, as long as some of them are locked.
+    struct Reply {
+        std::uint32_t number = 0;
+        Worker worker = 0;
+        std::size_t size = 0;
+        std::size_t locked = 0;
+        bool has_suspects = false;
+        bool is_in_doubt = false;
+        std::vector<std::pair<std::uint16_t, std::int64_t>> released{};  // their places and offsets
     };
     using Place = std::map<std::int64_t, Slot>::iterator;
 
@@ -302,8 +345,6 @@ private:
     void change(const Queue::Run& run);
     void fail(const Queue::Run& run, Outcome outcome, Time now);
     bool is_last_try(int deliveries) const;
-    // From so many deliveries on, a record comes in smaller replies.
-    int small_replies_from() const;
     Lane lane_of(int deliveries, int lapses) const;
     std::size_t room_in(Lane lane) const;
     // The record whose turn it is, before the barrier; or the end.
@@ -312,7 +353,26 @@ private:
     LockOrder order() const;
     Time length_of(const Mark& lock) const;
     Time pause_after(std::int16_t deliveries) const;
+    // No record from this offset on is ready.
     std::int64_t barrier() const;
+    // In key order, the oldest unfinished event from before the stream became a topic.
+    std::optional<std::int64_t> next_of_prelude() const;
+
+    // The most records of a reply with this one.
+    std::size_t reply_max(const Slot& slot) const;
+    bool is_for(const Taker& taker, const Slot& slot) const;
+    // Whether the search for a bad record needs the slot.
+    bool is_searched(const Slot& slot) const;
+    void begin_reply(const Slots& slots, Worker worker);
+    void leave_reply(Slot& slot);
+    // Call this before the locks end without finishing their records. Returns the longest Failure::saved.
+    Time note_failure(const Queue::Run& run, Outcome outcome);
+    void note_success(Time now);
+    void judge(Reply& reply, bool has_succeeded, Time now);
+    // These records were neighbours in a reply, and were all released.
+    void narrow(const std::vector<std::int64_t>& offsets, bool is_singled_out, Time now);
+    void end_pause(std::int64_t offset, Time now);
+    void forget_failure(const Slot& slot);
 
     void give_up(const Queue::Run& run, RecordState cause);
     void finish_dead(std::int64_t first, std::int64_t end);
@@ -343,12 +403,23 @@ private:
     bool keeps_bytes_ = true;
     Memory memory_;
     std::size_t failing_ready_ = 0;
-    std::size_t small_reply_ = 256;  // it halves with each such reply, and grows with each accepted record
-    int usual_replies_owed_ = 0;     // before the next one with failing records
-    std::size_t isolated_ = 0;       // see Slot::is_isolated
+    int usual_replies_owed_ = 0;  // before the next one with failing records
+    std::size_t isolated_ = 0;    // see Slot::is_isolated
     std::size_t isolated_max_ = 1;
     Time due_ = Time::max();
     Time restarted_at_{0};
+
+    std::map<std::int64_t, Failure> failures_;  // by offset; also of some parked records
+    std::map<std::uint32_t, Reply> replies_;
+    std::vector<Reply> ended_;  // these wait for judge()
+    std::uint32_t last_reply_ = 0;
+    std::set<std::int64_t> awaits_success_;  // their pauses end when any record is accepted
+    std::set<std::int64_t> passed_on_;       // see Outcome::kPassOn
+    Time pass_on_at_{0};
+    bool has_succeeded_ = false;  // since several records last failed together
+    std::size_t misses_ = 0;      // the replies with suspects that have failed since the last success
+    std::size_t hits_ = 0;        // those that have succeeded since the last failure
+    std::size_t regrown_ = 0;     // after an outage, suspects may come in replies of this size
 };
 
 }  // namespace millrace::kafka::groups

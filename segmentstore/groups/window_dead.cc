@@ -29,6 +29,7 @@ void Window::finish_dead(std::int64_t first, std::int64_t end) {
     if (queue_.dead().size() >= (memory_.has_spare ? kDeadRangesMax : kDeadRangesAnyway))
         queue_.forget_dead_before(queue_.dead()[kForgottenAtOnce].first);
     queue_.remember_dead({first, end});
+    failures_.erase(failures_.lower_bound(first), failures_.lower_bound(end));
     finish(first, end);
 }
 
@@ -75,6 +76,7 @@ void Window::truncate(std::int64_t start) {
     Read read;
     pass(read, start);
     queue_.forget_dead_before(start);
+    failures_.erase(failures_.begin(), failures_.lower_bound(start));
     if (const RecordSpan parked = queue_.forget_parked_before(start); parked.records > 0) {
         lose(parked);
         relist();

@@ -37,18 +37,15 @@ bool Window::is_last_try(int deliveries) const {
     return settings_.delivery_limit > 0 && deliveries + 1 >= settings_.delivery_limit;
 }
 
-int Window::small_replies_from() const {
-    return settings_.delivery_limit == 0 ? kUsualDeliveryLimit : std::max(2, (settings_.delivery_limit + 1) / 2);
+bool Window::is_last_try(int deliveries) const {
+    return settings_.delivery_limit > 0 && deliveries + 1 >= settings_.delivery_limit;
 }
 
 Window::Lane Window::lane_of(int deliveries, int lapses) const {
     if (deliveries == 0) return kUsual;
     if (lapses >= (is_last_try(deliveries) ? 1 : 2) && !MR_MUTANT("queues.crash_in_company")) return kCrashed;
-    return deliveries >= std::min<int>(small_replies_from(), kUsualDeliveryLimit) ? kFailedOften : kUsual;
-}
-
-bool Window::travels_alone(const Slot& slot) const {
-    return slot.lane == kCrashed || (slot.lane == kFailedOften && is_last_try(slot.deliveries));
+    const int half = settings_.delivery_limit == 0 ? kUsualDeliveryLimit : (settings_.delivery_limit + 1) / 2;
+    return deliveries >= std::clamp<int>(half, 2, kUsualDeliveryLimit) ? kFailedOften : kUsual;
 }
 
 // One process may hold the records of several replies, so a reply of its own does not isolate a record.
@@ -90,8 +87,8 @@ std::size_t Window::unblocked() const {
     return all - failing_ready_;
 }
 
-Window::Slots Window::choose(std::size_t records_max, std::size_t bytes_max, bool begins_reply,
-                             bool completes_batch) const {
+Window::Slots Window::choose(std::size_t records_max, std::size_t bytes_max, bool begins_reply, bool completes_batch,
+                             const Taker& taker) const {
     Slots chosen;
     const std::size_t count = records_max == 0 ? 0 : ready();
     const std::int64_t end = barrier();
@@ -101,12 +98,16 @@ Window::Slots Window::choose(std::size_t records_max, std::size_t bytes_max, boo
         if (!chosen.empty() || room_in(lane) == 0) continue;
         const auto& records = lanes_[lane].ready;
         std::size_t bytes = 0;
-        for (auto next = next_in(records, lane); next != records.end() && next->first < end && chosen.size() < count;
+        std::size_t most = count;
+        for (auto next = next_in(records, lane); next != records.end() && next->first < end && chosen.size() < most;
              ++next) {
             const Slot& slot = *next->second;
+            if (!is_for(taker, slot)) continue;
             if (chosen.size() >= records_max && !(completes_batch && batch_of(slot) == batch_of(*chosen.back()))) break;
-            if (chosen.size() >= small_reply_ && slot.deliveries >= small_replies_from()) break;
-            const bool is_last = (bytes += slot.size + kBatchHeaderBytes) > bytes_max || travels_alone(slot);
+            const std::size_t own_most = reply_max(slot);
+            if (chosen.size() >= own_most || (own_most != SIZE_MAX && !begins_reply)) break;
+            most = std::min(most, own_most);
+            const bool is_last = (bytes += slot.size + kBatchHeaderBytes) > bytes_max;
             if (!is_last || (chosen.empty() && begins_reply)) chosen.push_back(&slot);
             if (is_last) break;
         }
@@ -133,7 +134,7 @@ void Window::write(const Slots& slots, ByteBuffer& out) {
     }
 }
 
-std::vector<QueueRange> Window::lock(const Slots& slots, std::uint64_t holder, Time now) {
+std::vector<QueueRange> Window::lock(const Slots& slots, std::uint64_t holder, Time now, Worker worker) {
     std::vector<QueueRange> ranges;
     if (slots.empty()) return ranges;
     const Slot& first = *slots.front();
@@ -143,9 +144,8 @@ std::vector<QueueRange> Window::lock(const Slots& slots, std::uint64_t holder, T
     } else if (lane != kNoLane) {
         lanes_[lane].turn = slots.back()->offset + 1;
         if (first.deliveries >= kUsualDeliveryLimit) usual_replies_owed_ = kUsualRepliesForEachFailing;
-        // A worker may fail a whole reply for one record, so the next is smaller unless this one succeeds.
-        if (first.deliveries >= small_replies_from()) small_reply_ = std::max<std::size_t>(slots.size() / 2, 1);
     }
+    if (lane != kNoLane) begin_reply(slots, worker);
     for (const Slot* const slot : slots) {
         Mark mark{RecordState::kLocked, slot->deliveries, holder, std::chrono::ceil<LockLength>(settings_.lock),
                   order()};
@@ -179,7 +179,14 @@ void Window::change(const Queue::Run& run) {
         slot.deliveries = run.mark.deliveries;
         if (locks ? slot.size > kKeptAfterDelivery : slot.state == RecordState::kPaused && bytes_ > limit_ / 4)
             drop(slot);
-        if (!locks) needed_.erase(slot.offset);
+        if (!locks) {
+            needed_.erase(slot.offset);
+            leave_reply(slot);
+        }
+        if (slot.state != RecordState::kPaused) {
+            awaits_success_.erase(slot.offset);
+            passed_on_.erase(slot.offset);
+        }
         if (slot.is_deleted) barriers_.erase(slot.offset);
         has_deleted = has_deleted || slot.is_deleted;
         list(slot);
@@ -192,22 +199,22 @@ std::int64_t Window::settle(std::uint64_t holder, std::int64_t first, std::int64
                             Time pause) {
     std::int64_t count = 0;
     if (!queue_.has_locks(holder)) return 0;
+    const bool succeeds = outcome == Outcome::kAccept || outcome == Outcome::kGap;
     for (Queue::Run& run : queue_.runs(first, end)) {
         if (run.mark.state != RecordState::kLocked || run.mark.holder != holder) continue;
         count += run.end - run.first;
-        if (outcome == Outcome::kAccept || outcome == Outcome::kGap) {
+        if (succeeds) {
             const std::size_t isolated = isolated_;
             finish(run.first, run.end);
             isolated_max_ += isolated - isolated_;
-            if (run.mark.deliveries > small_replies_from())
-                small_reply_ += 2 * static_cast<std::size_t>(run.end - run.first);
             if (run.mark.deliveries > kUsualDeliveryLimit) usual_replies_owed_ = 0;
         } else if (outcome == Outcome::kRenew) {
             run.until = std::max(run.until, now + length_of(run.mark));
             queue_.prolong(run);
         } else if (outcome == Outcome::kReject) {
             give_up(run, RecordState::kRejected);
-        } else if (outcome == Outcome::kUndelivered) {
+        } else if (outcome == Outcome::kUndelivered || outcome == Outcome::kPassOn) {
+            note_failure(run, outcome);
             const int deliveries = std::max(run.mark.deliveries - 1, 0);
             const RecordState state = pause > Time{0} ? RecordState::kPaused : RecordState::kWaiting;
             change({{run.first, run.end, {state, static_cast<std::int16_t>(deliveries)}},
@@ -216,6 +223,8 @@ std::int64_t Window::settle(std::uint64_t holder, std::int64_t first, std::int64
             fail(run, outcome, now);
         }
     }
+    if (outcome == Outcome::kAccept && count > 0) note_success(now);
+    for (Reply& reply : std::exchange(ended_, {})) judge(reply, succeeds, now);
     return count;
 }
 
@@ -224,6 +233,8 @@ void Window::fail(const Queue::Run& run, Outcome outcome, Time now) {
     if (settings_.delivery_limit > 0 && deliveries >= settings_.delivery_limit)
         return give_up(run, RecordState::kExhausted);
     Time pause = outcome == Outcome::kRelease || deliveries >= kUsualDeliveryLimit ? pause_after(deliveries) : Time{0};
+    // The search for a bad record must not make it die sooner.
+    if (const Time saved = note_failure(run, outcome); is_last_try(deliveries)) pause += saved;
     bool has_crashed = false;
     for (auto one = slots_.lower_bound(run.first); one != slots_.end() && one->first < run.end; ++one) {
         Slot& slot = one->second;

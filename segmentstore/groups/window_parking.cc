@@ -74,6 +74,7 @@ void Window::park(Slot& slot) {
 void Window::park_failed(std::int64_t first, std::int64_t end) {
     for (auto next = slots_.lower_bound(first); next != slots_.end() && next->first < end;) {
         Slot& slot = (next++)->second;
+        if (is_searched(slot)) continue;
         if (slot.turn == kAmongFailing || slot.turn == kForLetter ||
             (is_failing({slot.state, slot.deliveries}) && queue_.failing() > static_cast<std::int64_t>(turns_max())))
             park(slot);

@@ -20,6 +20,8 @@ using queue_service::QueueHandle;
 using queue_service::Taken;
 
 constexpr std::chrono::milliseconds kUnsentRenewEvery{100};
+// A member still counts as idle on its way from a wait to the records.
+constexpr std::chrono::milliseconds kIdleAfterWait{50};
 constexpr std::int8_t kBatchOptimized = 0;
 
 // A reply waits for its slowest partition, and the locks in the others must not run out meanwhile. So the queue's loop
@@ -119,9 +121,9 @@ void Sharing::take(Loop& loop, Part& part) {
     const bool is_ordered = part.queue->settings().is_ordered;
     if (is_ordered) records_left_ = std::min(records_left_, paced_);
     const bool completes_batch = !is_ordered && request_.share_acquire_mode == kBatchOptimized;
-    part.taken =
-        part.queue->take({holder_, session_->number, records_left_, bytes_max_ - bytes_, bytes_ == 0, completes_batch},
-                         encode, &is_alone);
+    part.taken = part.queue->take(
+        {holder_, holder_, session_->number, records_left_, bytes_max_ - bytes_, bytes_ == 0, completes_batch}, encode,
+        &is_alone);
     if (is_ordered && part.taken.is_repeat) session_->repeats_records = true;
     for (const Taken::Range& range : part.taken.ranges)
         records_left_ -= std::min(records_left_, static_cast<std::size_t>(range.last - range.first + 1));
@@ -145,6 +147,7 @@ Task<void> Sharing::wait(MonotonicTime until) {
     std::atomic<bool> is_over{false};
     const auto wait_here = [&](Subrequest& subrequest, std::size_t place) -> Task<void> {
         std::vector<Waiter> waiters(stops_[place].parts.size());
+        std::vector<std::weak_ptr<LiveQueue>> enlisted;
         for (auto waiter = waiters.begin(); const Part* const part : stops_[place].parts) {
             if (!part->is_fetched || part->taken.failure) continue;
             const QueueHandle queue =
@@ -153,15 +156,23 @@ Task<void> Sharing::wait(MonotonicTime until) {
             // A member's locked records may wait in a queue that is opening.
             if (!queue->is_open()) {
                 queue->watch(*waiter);
-            } else if (queue->ready() == 0) {
+            } else if (!queue->has_ready_for(holder_)) {
                 queue->enlist(*waiter);
+                enlisted.push_back(queue);
             } else if (is_overtaken(*part, *queue) || queue->attach(holder_, session_->number)) {
                 co_return;
             }
             (waiter++)->subrequest = &subrequest;
         }
         (*subrequests)[place] = &subrequest;
+        const auto note_idle = [&](MonotonicTime end) {
+            for (const std::weak_ptr<LiveQueue>& one : enlisted) {
+                if (const QueueHandle queue = one.lock()) queue->note_idle(holder_, end + kIdleAfterWait);
+            }
+        };
+        note_idle(until);
         if (!is_over) co_await subrequest.wait_until(until);
+        note_idle(subrequest.clock().now());
         (*subrequests)[place] = nullptr;
     };
     const auto wait_there = [&](std::size_t place) -> Task<Result<void>> {

@@ -157,6 +157,7 @@ MonotonicTime LiveQueue::maintain() {
         if (std::exchange(stalled_since_, MonotonicTime::max()) < time - 2 * kMaintenanceEvery)
             window_->restart_times(coordinator_->now());
         window_->expire(coordinator_->now());
+        window_->pass_on(idle_workers(), coordinator_->now());
         window_->make_room(coordinator_->now());
         if (const groups::Time due = std::min(window_->due(), window_->unpark_at()); due != groups::Time::max())
             until = std::min(until, time + (due - coordinator_->now()));
@@ -203,6 +204,20 @@ void LiveQueue::wake_waiters() {
         if (promised_ == 0) promised_until_ = now() + kPromiseLife;
         waiters_.pop_front_and_dispose(wake);
     }
+}
+
+std::vector<Worker> LiveQueue::idle_workers() {
+    std::vector<Worker> workers;
+    if (!window_->has_failures()) return workers;
+    idle_members_.name(workers, now());
+    if (const auto observer = observer_.lock()) observer->idle_workers().name(workers, now());
+    return workers;
+}
+
+bool LiveQueue::has_ready_for(Holder member) {
+    if (ready() == 0) return false;
+    const std::vector<Worker> idle = idle_workers();
+    return idle.empty() || !window_->choose(1, SIZE_MAX, true, false, {member, idle}).empty();
 }
 
 Task<void> LiveQueue::wait_for(Subrequest& subrequest, MonotonicTime until, std::function<bool()> is_done) {
@@ -285,7 +300,7 @@ bool LiveQueue::attach(Holder holder, std::uint64_t session) {
                 worker.owed.push_back(offset);
         }
     }
-    return worker.session == session && (!worker.owed.empty() || ready() > 0);
+    return worker.session == session && (!worker.owed.empty() || has_ready_for(holder));
 }
 
 bool LiveQueue::is_attached(Holder holder, std::uint64_t session) const {
@@ -313,12 +328,14 @@ void LiveQueue::leave(Holder holder, std::uint64_t session) {
     const auto worker = sessions_.find(holder);
     if (worker == sessions_.end() || worker->second.session != session) return;
     sessions_.erase(worker);
+    idle_members_.forget(holder);
     if (is_open() && !settings().is_ordered && !container_->refusal()) settle(holder, 0, INT64_MAX, Outcome::kLapse);
     notify();
 }
 
 groups::Window::Slots LiveQueue::choose(const TakeRequest& request) {
     if (may_miss_truncation()) return {};
+    window_->pass_on({&request.worker, 1}, coordinator_->now());
     const std::size_t bytes_max =
         std::min({request.bytes_max, kTakenBytesMax, loop_.shared.cached_memory.bytes_max() / 3});
     std::size_t count = std::min(request.records_max, ready());
@@ -348,7 +365,7 @@ groups::Window::Slots LiveQueue::choose(const TakeRequest& request) {
     if (count == 0) return {};
     const std::size_t room = coordinator_->room_for_locks(key_, *queue_);
     slots = window_->choose(std::clamp<std::size_t>(room, 1, count), bytes_max, request.begins_reply,
-                            request.completes_batch && room > count);
+                            request.completes_batch && room > count, {request.worker, idle_workers()});
     // The end of the oldest record frees memory, and one that has failed needs no more.
     if (room > 0 || slots.empty() || slots.front() == window_->oldest() || slots.front()->has_failed()) return slots;
     held_until_ = now() + kMemoryPause;
@@ -365,21 +382,24 @@ Taken LiveQueue::take(const TakeRequest& request, const EncodeRecords& encode, b
     if (!(taken.grant = budget.try_take(std::min(bytes, budget.bytes_max())))) {
         if (!request.begins_reply) return taken;
         if (bytes > kFreeBytes && slots.size() > 1)
-            return take({request.holder, request.session, slots.size() / 2, request.bytes_max}, encode, is_alone);
+            return take({request.holder, request.worker, request.session, slots.size() / 2, request.bytes_max}, encode,
+                        is_alone);
         if (bytes > kFreeBytes) {
             held_until_ = now() + kMemoryPause;
             return taken;
         }
     }
     container_->count_served(partition().name, encode(slots, bytes));
-    if (is_alone != nullptr) *is_alone = window_->travels_alone(*slots.front());
     taken.is_repeat = slots.front()->state == groups::RecordState::kLocked;
+    if (is_alone != nullptr && !taken.is_repeat)
+        *is_alone = std::ranges::any_of(slots, [this](const auto* slot) { return window_->is_suspect(*slot); });
+    idle_members_.forget(request.worker);
     if (taken.is_repeat) {
         std::erase_if(sessions_.at(request.holder).owed, [&](std::int64_t offset) {
             return std::ranges::binary_search(slots, offset, {}, &groups::Window::Slot::offset);
         });
     }
-    for (const groups::QueueRange& range : window_->lock(slots, request.holder, coordinator_->now()))
+    for (const groups::QueueRange& range : window_->lock(slots, request.holder, coordinator_->now(), request.worker))
         taken.ranges.push_back({range.first, range.end - 1, range.mark.deliveries});
     if (loan_ && queue_->mark_at(loan_->record.offset).holder == request.holder) end_loan();
     promised_ -= std::min(promised_, slots.size());

@@ -56,6 +56,8 @@ public:
     // A busy queue may soon have ready records. One that fails counts as ready.
     enum class State : std::uint8_t { kIdle, kBusy, kReady };
     virtual void on_change(groups::PartitionKey partition, State state) = 0;
+    // Those that wait at all of the observed queues.
+    virtual IdleWorkers& idle_workers() = 0;
 
 protected:
     ~QueueObserver() = default;
@@ -66,6 +68,7 @@ public:
     using Outcome = groups::Window::Outcome;
     struct TakeRequest {
         Holder holder = 0;
+        Worker worker = 0;
         std::uint64_t session = 0;  // a later one has a higher number; 0: the worker has none
         std::size_t records_max = 0;
         std::size_t bytes_max = 0;
@@ -126,6 +129,9 @@ public:
     Task<void> wait_for(Subrequest& subrequest, MonotonicTime until, std::function<bool()> is_done);
     // The waiter is woken for a ready record or a failure.
     void enlist(Waiter& waiter) { waiters_.push_back(waiter); }
+    // Until then, other members leave those records to this one on which they have failed.
+    void note_idle(Holder member, MonotonicTime until) { idle_members_.note(member, until, now()); }
+    bool has_ready_for(Holder member);
     // This one is woken by any change.
     void watch(Waiter& waiter) { watchers_.push_back(waiter); }
     // It replaces any other observer, and soon learns the present state.
@@ -184,6 +190,8 @@ private:
     // Returns when to call it again.
     MonotonicTime maintain();
     void wake_waiters();
+    // Returns none unless a record has failed.
+    std::vector<Worker> idle_workers();
     container::Dependency store(bool is_answer = false);
     groups::Window::Slots choose(const TakeRequest& request);
 
@@ -234,6 +242,7 @@ private:
     std::optional<groups::Window> window_;
     std::uint64_t generation_ = 0;  // rises when the window is replaced, or reads by other rules
     std::map<Holder, WorkerSession> sessions_;
+    IdleWorkers idle_members_;
     Waiters waiters_;
     Waiters watchers_;          // woken by each maintain()
     std::size_t promised_ = 0;  // ready records for which waiters were woken

@@ -22,6 +22,12 @@ constexpr std::size_t kWorkPieceBytes = rpc::kMaxMessageBytes / 2;
 constexpr std::chrono::seconds kLargeWorkKept{10};
 constexpr std::chrono::seconds kWorkSearchLimit{2};
 constexpr std::chrono::minutes kPlacementLife{1};
+// The worker's node names it again with each WAIT. A worker that has gone delays failed records for this long.
+constexpr std::chrono::milliseconds kIdleWorkerLife = proto::kQueueWaitMax * 3 / 2;
+
+void note_idle_worker(ReadyQueues& queues, Worker worker, std::uint32_t wait_ms, MonotonicTime now) {
+    queues.idle_workers().note(worker, now + std::min(std::chrono::milliseconds{wait_ms}, kIdleWorkerLife), now);
+}
 
 std::string work_trouble(const QueueName& name, const Failure& failure) {
     return "partition " + std::to_string(name.index) + " of topic " + name.topic->name +
@@ -173,6 +179,8 @@ Task<void> LocalQueueCalls::wait(const Request& request, Reply& reply) {
             // A cancelled wait still counts its records, or a queue that always fails would hide them.
             if (own.is_cancelled) subrequest.cancel();
             own.ready->follow(*own.loop, own.names);
+            for (const Request::Idle& one : request.idle())
+                note_idle_worker(*own.ready, one.worker(), one.wait_ms(), subrequest.clock().now());
             ready = co_await own.ready->wait(subrequest, subrequest.clock().now() + proto::kQueueWaitMax);
             own.waiting = nullptr;
             co_return Failure{};
@@ -203,7 +211,8 @@ Task<Taken> LocalQueueCalls::take_on_loop(Subrequest& subrequest, const LoopQueu
             return add_records(*name, holder, slots, request.takes_runs(), reply);
         };
         const std::size_t bytes_max = request.takes_runs() ? kWorkInRunsBytesMax : kWorkBytesMax;
-        Taken taken = co_await take_from_queue(service_, subrequest, *name, holder, request.limit(), bytes_max, encode);
+        Taken taken = co_await take_from_queue(service_, subrequest, *name, holder, request.worker(), request.limit(),
+                                               bytes_max, encode);
         if (taken.failure) {
             reply.clear_records();
             reply.set_trouble(work_trouble(*name, taken.failure));
@@ -213,9 +222,11 @@ Task<Taken> LocalQueueCalls::take_on_loop(Subrequest& subrequest, const LoopQueu
             break;
         } else if (!reply.records().empty()) {
             add_locks(taken, reply);
+            own.ready->idle_workers().forget(request.worker());
             co_return taken;
         }
     }
+    note_idle_worker(*own.ready, request.worker(), request.wait_ms(), subrequest.clock().now());
     co_return Taken{};
 }
 
@@ -261,8 +272,9 @@ Task<void> LocalQueueCalls::settle(const Request& request, Reply& reply, const L
         Part& part = is_new ? parts.emplace_back(receipt) : parts[place->second];
         part.items.push_back(reply.outcomes_size());
         const auto kind = static_cast<Settlement::Kind>(item.verdict());
+        const auto uncounted = item.passes_on() ? kPassOn : kUndelivered;
         part.settlements.push_back(
-            {receipt.holder, receipt.offset, kind == kRelease && item.is_uncounted() ? kUndelivered : kind,
+            {receipt.holder, receipt.offset, kind == kRelease && item.is_uncounted() ? uncounted : kind,
              std::min<groups::Time>(groups::Time{item.pause_ms()}, proto::kQueuePauseMax), item.following()});
         reply.add_outcomes(Reply::UNKNOWN);
     }

@@ -201,7 +201,7 @@ Task<Result<QueueCalls::Topics>> QueueCalls::admit(const Caller& caller, WorkerG
     if (!afresh) co_return co_await admit(caller, workers, request, true);
     co_return Error{
         ErrorCode::kNotFound,
-        "the share group has no topic; create the topic again, or add one with 'millrace group reset --stream'"};
+        "the share group has no topic; create the topic again, or add one with 'millrace group update --add-topic'"};
 }
 
 std::vector<std::int32_t> QueueCalls::owners_of(WorkerGroup& workers, const Topics& topics, Reply& reply) const {
@@ -275,7 +275,10 @@ Task<records::QueueReply> QueueCalls::wait(WorkerGroupHandle workers, const Topi
                                reply.trouble().empty() ? proto::kQueueWaitMax : kWatchRetryPause);
     reply.clear_trouble();
     ++waiting_;
+    const auto idle = workers->idle.emplace(request.worker(),
+                                            shared_.main.clock.now() + std::chrono::milliseconds{request.wait_ms()});
     reply.set_ready(co_await workers->ready.wait_until(shared_.main.clock, shared_.main.clock.now() + time) ? 1 : 0);
+    workers->idle.erase(idle);
     --waiting_;
     co_return reply;
 }
@@ -286,6 +289,15 @@ Task<void> QueueCalls::watch(WorkerGroupHandle workers, std::int32_t node, Reque
     while (workers->ready.waiting() > 0 && !workers->topics.empty() && !gate_.closed()) {
         const MonotonicTime began = clock.now();
         request.mutable_topics()->Assign(workers->topics.begin(), workers->topics.end());
+        request.clear_idle();
+        for (auto one = workers->idle.upper_bound(0);
+             one != workers->idle.end() && std::cmp_less(request.idle_size(), kIdleWorkersNamed);
+             one = workers->idle.upper_bound(one->first)) {
+            const auto left = std::chrono::floor<std::chrono::milliseconds>(std::max(one->second, began) - began);
+            Request::Idle& idle = *request.add_idle();
+            idle.set_worker(one->first);
+            idle.set_wait_ms(static_cast<std::uint32_t>(left.count()));
+        }
         const Reply reply = co_await ask_node(node, request);
         for (std::uint64_t i = 0; i < reply.ready() && workers->ready.waiting() > 0; ++i) workers->ready.notify_one();
         if (reply.ready() > 0) {

@@ -40,7 +40,8 @@ private:
         MonotonicTime asked_at = MonotonicTime::min();
         Permits asking{1};
         bool is_asking = false;
-        std::set<std::int32_t> watched;  // the ids of nodes
+        std::set<std::int32_t> watched;             // the ids of nodes
+        std::multimap<Worker, MonotonicTime> idle;  // those that wait for `ready`, and when they will give up
         Signal ready;
     };
     using WorkerGroupHandle = std::shared_ptr<WorkerGroup>;

@@ -58,12 +58,12 @@ void settle_run(LiveQueue& queue, Settlement& run) {
 
 Holder holder_of(std::string_view member_id) { return std::max<Holder>(murmur3_x64_128(as_bytes(member_id), 0), 1); }
 
-Task<Taken> take_from_queue(QueueService& service, Subrequest& subrequest, QueueName name, Holder holder,
+Task<Taken> take_from_queue(QueueService& service, Subrequest& subrequest, QueueName name, Holder holder, Worker worker,
                             std::size_t records_max, std::size_t bytes_max, EncodeRecords encode) {
     Taken taken;
     Failure failure =
         co_await step_in_queue(service, subrequest, std::move(name), holder, taken, [&](LiveQueue& queue) {
-            taken = queue.take({holder, 0, subrequest.is_cancelled() ? 0 : records_max, bytes_max}, encode);
+            taken = queue.take({holder, worker, 0, subrequest.is_cancelled() ? 0 : records_max, bytes_max}, encode);
             taken.delivery_limit = queue.settings().delivery_limit;
         });
     if (!failure) co_return taken;

@@ -18,6 +18,7 @@
 #include <vector>
 
 #include "segmentstore/groups/window.h"
+#include "server/queues/idle_workers.h"
 #include "server/queues/share_terms.h"
 
 namespace millrace::kafka::queue_service {
@@ -58,12 +59,20 @@ using EncodeRecords = std::function<std::size_t(const groups::Window::Slots& rec
 
 struct Settlement {
     // The numbers are those of Window::Outcome.
-    enum class Kind : std::int8_t { kGap = 0, kAccept = 1, kRelease = 2, kReject = 3, kRenew = 4, kUndelivered = 6 };
+    enum class Kind : std::int8_t {
+        kGap = 0,
+        kAccept = 1,
+        kRelease = 2,
+        kReject = 3,
+        kRenew = 4,
+        kUndelivered = 6,
+        kPassOn = 8
+    };
 
     Holder holder = 0;
     std::int64_t offset = 0;
     Kind kind = Kind::kAccept;
-    groups::Time pause{0};  // with kUndelivered
+    groups::Time pause{0};  // with the last two kinds
     // It is also for this many following offsets. This becomes 0 unless the holder has all of the locks.
     std::int64_t following = 0;
     bool was_held = false;  // the result; false: the holder has no such lock, and nothing has changed
@@ -71,7 +80,7 @@ struct Settlement {
 
 // Locks the oldest ready records, and returns once that is durable. The first may exceed `bytes_max`. It does not wait
 // for new records, and at most a second for stored ones.
-Task<Taken> take_from_queue(QueueService& service, Subrequest& subrequest, QueueName name, Holder holder,
+Task<Taken> take_from_queue(QueueService& service, Subrequest& subrequest, QueueName name, Holder holder, Worker worker,
                             std::size_t records_max, std::size_t bytes_max, EncodeRecords encode);
 
 // Returns once the settlements are durable. After a failure, their results mean nothing. The steps of

@@ -36,6 +36,7 @@ public:
     // Runs a step in each queue that `picks`, and returns once all are durable.
     Task<Failure> step_in_all(Subrequest& subrequest, std::function<bool(LiveQueue&)> picks,
                               std::function<void(LiveQueue&)> step);
+    IdleWorkers& idle_workers() override { return idle_workers_; }
 
 private:
     void on_change(groups::PartitionKey partition, State state) override;
@@ -50,6 +51,7 @@ private:
     groups::PartitionKey last_{};
     MonotonicTime visit_at_{};
     Waiters waiters_;
+    IdleWorkers idle_workers_;
 };
 
 }  // namespace millrace::kafka::queue_service

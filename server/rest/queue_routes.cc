@@ -7,6 +7,7 @@
 
 #include "client/queue/queue_calls.h"
 #include "common/config/units.h"
+#include "common/model/routing_hash.h"
 #include "common/wire/records.h"
 #include "proto/controller/queue_calls.h"
 #include "server/frontend/kafka_groups.h"
@@ -94,6 +95,9 @@ Answer take_records(Call& call) {
     Clock& clock = call.client.runtime.clock;
     const GroupName group{call.scope(), call.path.at("id")};
     const MonotonicTime until = clock.now() + wait;
+    // A worker may use a new port for each request.
+    const std::string name = call.peer.substr(0, call.peer.rfind(':')) + " " + call.text("worker");
+    const std::uint64_t worker = murmur3_x64_128(as_bytes(name), 0) | 1;
     std::size_t needed = kTakeReplyBytes;
     const auto before = [&](bool takes) -> Task<Result<bool>> {
         // Workers that wait must leave room for those that settle.
@@ -103,7 +107,7 @@ Answer take_records(Call& call) {
         co_return !call.transfer->has_client_left();
     };
     for (;;) {
-        client::QueueTake take{static_cast<int>(limit), until - clock.now(), {}, before};
+        client::QueueTake take{static_cast<int>(limit), until - clock.now(), {}, before, false, worker};
         MR_CO_TRY(records::QueueReply reply, co_await client::take_from_group(call.client, group, std::move(take)));
         std::vector<events::StoredEvent> stored = events_of(reply);
         std::size_t bytes = 0;

@@ -75,7 +75,7 @@ constexpr Route kRoutes[] = {
     {"POST", "/api/v1/kafka-groups/{scope}/reset", reset_kafka_group, "group force", "to until"},
     {"GET", "/api/v1/kafka-transactions", list_kafka_transactions, "scope"},
     {"POST", "/api/v1/kafka-transactions/{scope}/abort", abort_kafka_transaction, "id"},
-    {"POST", "/api/v1/queues/{scope}/{id}/take", take_records, "limit wait format decode dialect strip_length"},
+    {"POST", "/api/v1/queues/{scope}/{id}/take", take_records, "limit wait worker format decode dialect strip_length"},
     {"POST", "/api/v1/queues/{scope}/{id}/settle", settle_records, "", "accept release reject renew return"},
     {"POST", "/api/v1/queues/{scope}/{id}/retry", retry_records},
     {"GET", "/api/v1/subjects", search_subjects, "scope search offset limit"},

@@ -28,6 +28,7 @@ struct QueueRecord {
     std::int32_t delivery_limit = 0;    // the record dies if this delivery is released; 0: it never does
 };
 
+// Each object counts as one worker, so a record that fails in it goes to another, if one waits.
 class Queue : public AwaitableObject {
 public:
     enum class Verdict : std::uint8_t {
@@ -41,6 +42,7 @@ public:
         std::string receipt;
         Verdict verdict = Verdict::kAccept;
         std::chrono::milliseconds pause{0};  // with kReturn: until the record is ready again; ten minutes at most
+        bool passes_on = false;              // the pause does not hold for another worker that has not tried the record
     };
     enum class Outcome : std::uint8_t {
         kUnknown,  // its partition did not answer in time; settling it again is safe
