@@ -93,6 +93,7 @@ void Window::make_backlogs() {
 }
 
 bool Window::may_find_more(std::int64_t partition_end) const {
+    if (const auto next = next_of_prelude()) return !slots_.contains(*next);
     if (!due_backlogs_.empty() || !turns_[kWithOthers].due.empty() ||
         next_scan(kWithOthers) <= turns_[kWithOthers].rests_until)
         return true;
@@ -164,7 +165,8 @@ void Window::hold(std::function<bool(std::int64_t, std::uint64_t)> is_held) {
 }
 
 Window::Keys Window::unfinished_keys(std::int64_t end) const {
-    Keys keys{{}, std::min({end, filled(), barriers_.empty() ? end : *barriers_.begin()})};
+    Keys keys{{},
+              std::min({end, filled(), barriers_.empty() ? end : *barriers_.begin(), next_of_prelude().value_or(end)})};
     for (const auto& [key, chain] : chains_) {
         const Backlog* const backlog = queue_.backlog(key);
         if (chain.first->offset < end && (backlog == nullptr || chain.first->offset < backlog->first))
@@ -184,7 +186,8 @@ Window::Keys Window::unfinished_keys(std::int64_t end) const {
 }
 
 std::pair<std::int64_t, std::size_t> Window::blocker() const {
-    if (const auto held = barriers_.empty() ? slots_.end() : slots_.find(*barriers_.begin()); held != slots_.end())
+    const std::int64_t holder = next_of_prelude().value_or(barriers_.empty() ? -1 : *barriers_.begin());
+    if (const auto held = slots_.find(holder); held != slots_.end())
         return {held->first, static_cast<std::size_t>(std::distance(held, slots_.end()) - 1)};
     std::pair<std::int64_t, std::size_t> most{-1, 0};
     const auto consider = [&](std::uint64_t key, std::int64_t first, std::size_t slots) {

@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "common/kafka/batch_builder.h"
+#include "common/model/topic.h"
 #include "common/runtime/mutant.h"
 #include "segmentstore/groups/window.h"
 
@@ -19,6 +20,7 @@ constexpr Time kFirstFailingPause{1000};
 constexpr Time kStaggerMax{30'000};
 // A failing record may take long each time, so most replies belong to the others.
 constexpr int kUsualRepliesForEachFailing = 16;
+constexpr std::int64_t kPreludeOffsetMin = kOffsetAfterPrelude / 10;
 
 bool has_time(RecordState state) { return state == RecordState::kLocked || state == RecordState::kPaused; }
 
@@ -31,10 +33,20 @@ LockOrder Window::order() const {
 
 Time Window::length_of(const Mark& lock) const { return std::max<Time>(lock.length, settings_.lock); }
 
-std::int64_t Window::barrier() const { return barriers_.empty() ? INT64_MAX : *barriers_.begin(); }
+std::int64_t Window::barrier() const {
+    const std::int64_t deleted = barriers_.empty() ? INT64_MAX : *barriers_.begin();
+    const std::optional<std::int64_t> next = next_of_prelude();
+    return next ? std::min(deleted, *next + 1) : deleted;
+}
 
-bool Window::is_last_try(int deliveries) const {
-    return settings_.delivery_limit > 0 && deliveries + 1 >= settings_.delivery_limit;
+// The stream has not stored the keys of these events, so each may have that of any later record. The offsets tell them
+// from other records, also in a mirror's copy.
+std::optional<std::int64_t> Window::next_of_prelude() const {
+    if (!settings_.is_ordered || filled_ < kPreludeOffsetMin || MR_MUTANT("queues.prelude_in_any_order"))
+        return std::nullopt;
+    const std::int64_t next =
+        std::min(slots_.empty() ? filled() : slots_.begin()->first, queue_.parked().lowest_offset());
+    return next >= kPreludeOffsetMin && next < kOffsetAfterPrelude ? std::optional{next} : std::nullopt;
 }
 
 bool Window::is_last_try(int deliveries) const {
@@ -81,6 +93,11 @@ std::size_t Window::ready() const {
 }
 
 std::size_t Window::unblocked() const {
+    if (const auto next = next_of_prelude()) {
+        const Slot* const slot = oldest();
+        const bool is_free = slot != nullptr && slot->offset == *next && slot->lane != kNoLane;
+        return is_free && slot->deliveries < kUsualDeliveryLimit ? 1 : 0;
+    }
     if (barrier() != INT64_MAX) return ready() - std::min(ready(), failing_ready_);
     std::size_t all = 0;
     for (const Waiting& waiting : lanes_) all += waiting.ready.size() + waiting.unread.size();
