@@ -226,6 +226,22 @@ struct Planner {
         return ok();
     }
 
+    // A queue of a file has only the topics that the file names. It stays open while the server cannot ensure that.
+    void choose_topics_rule(records::KafkaGroupsRequest& wanted, const records::KafkaGroup& now) const {
+        using kafka::groups::kTopicsSetting;
+        auto& settings = *wanted.mutable_settings();
+        if (settings.contains(kTopicsSetting)) {
+            if (settings[kTopicsSetting] == "any") settings.erase(kTopicsSetting);
+            return;
+        }
+        records::KafkaGroupsRequest trial = wanted;
+        trial.clear_topics();
+        trial.clear_settings();
+        (*trial.mutable_settings())[kTopicsSetting] = "named";
+        if (now.settings().contains(kTopicsSetting) || check_group_settings(line, trial))
+            settings[kTopicsSetting] = "named";
+    }
+
     Result<void> visit(const QueueSetup& wanted) {
         using Request = records::KafkaGroupsRequest;
         const std::string& scope = wanted.creation.scope();
@@ -236,31 +252,39 @@ struct Planner {
         const bool is_new = now.type() != "share";
         if (is_new && (now.member_count() > 0 || !now.topics().empty()))
             return refused_change(name + " is a consumer group on the server");
-        // Workers can add topics to a queue, so it keeps those that the file lacks.
-        QueueSetup next = setup_of(now);
-        *next.creation.mutable_settings() = wanted.creation.settings();
+        QueueSetup next = wanted;
+        if (!is_new) choose_topics_rule(next.creation, now);
+        Request removal;
+        removal.set_action(Request::REMOVE_TOPICS);
+        removal.set_scope(scope);
+        removal.set_group(wanted.creation.group());
+        for (const auto& topic : now.topics()) {
+            if (std::ranges::count(wanted.creation.topics(), topic.name(), &records::KafkaGroup::Topic::name) == 0)
+                removal.add_topics()->set_name(topic.name());
+        }
         Request reset = wanted.creation;
         reset.clear_topics();
         for (const auto& topic : wanted.creation.topics()) {
             if (std::ranges::count(now.topics(), topic.name(), &records::KafkaGroup::Topic::name) > 0) continue;
             MR_TRY(const StreamSetup source, future_stream({scope, stream_of_topic(topic.name())}));
             if (source.topic != topic.name()) return refused_change("'" + topic.name() + "' is no topic");
-            *reset.add_topics() = *next.creation.add_topics() = topic;
+            *reset.add_topics() = topic;
         }
         const std::string changed = differences(setup_of(now), next);
         if (!is_new && changed.empty()) return ok();
-        if (next.creation.topics().empty() && is_new)
+        if (next.creation.topics().empty() && (is_new || !removal.topics().empty()))
             return refused_change("a queue needs topics, as in 'topics: [orders]'");
 
-        Request change = wanted.creation;
+        Request change = next.creation;
         auto& settings = *change.mutable_settings();
         for (const auto& [setting, value] : now.settings()) {
             if (settings[setting] == value) settings.erase(setting);
         }
         const auto& all = wanted.creation.settings();
         if (const auto target = all.find(kafka::groups::kDeadLettersSetting); target != all.end()) {
+            const auto reads = [&](const auto& topic) { return topic.name() == target->second; };
             bool is_fit =
-                std::ranges::count(next.creation.topics(), target->second, &records::KafkaGroup::Topic::name) == 0;
+                std::ranges::none_of(next.creation.topics(), reads) && std::ranges::none_of(now.topics(), reads);
             if (is_fit && settings.contains(target->first)) {
                 MR_TRY(const StreamSetup letters, future_stream({scope, stream_of_topic(target->second)}));
                 is_fit = letters.topic == target->second &&
@@ -270,13 +294,18 @@ struct Planner {
         }
         std::vector<Request> requests{change};
         if (!is_new) {
-            if (!reset.topics().empty() && now.member_count() + now.queue().locked() > 0)
-                return refused_change(name + " gets another topic only while its workers are stopped");
             change.set_action(Request::CONFIGURE);
             change.clear_topics();
             reset.set_action(Request::RESET);
             reset.clear_settings();
-            requests = reset.topics().empty() ? std::vector{change} : std::vector{change, reset};
+            requests = {change};
+            for (const Request& one : {reset, removal}) {
+                if (!one.topics().empty()) requests.push_back(one);
+            }
+            for (const auto& topic : removal.topics()) {
+                MR_TRY(const std::string loss, topic_removal(now, topic.name(), false));
+                add_losses({{loss}});
+            }
             if (subscribes(now.settings()) && !subscribes(wanted.creation.settings()))
                 add_losses({{"ends the wait of retention for " + kafka_group_with_lag(now)}});
             MR_TRY_VOID(check_group_settings(line, change));

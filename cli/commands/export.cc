@@ -16,6 +16,7 @@
 #include "cli/commands/yaml_text.h"
 #include "cli/registry_call.h"
 #include "common/schema/registry_terms.h"
+#include "segmentstore/groups/group_settings.h"
 #include "server/frontend/json_text.h"
 #include "server/frontend/share_creation.h"
 
@@ -172,6 +173,10 @@ EntryKeys keys_of(const QueueSetup& queue) {
     for (const auto& [name, value] : usual.settings()) {
         if (settings[name] == value) settings.erase(name);
     }
+    // The server adds this one when it creates a queue.
+    if (const auto topics_rule = settings.try_emplace(kafka::groups::kTopicsSetting, "any").first;
+        topics_rule->second == "named")
+        settings.erase(topics_rule);
     if (!settings.empty()) keys["settings"] = settings;
     return keys;
 }

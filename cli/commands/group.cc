@@ -413,18 +413,40 @@ void add_group_commands(CLI::App& root, CommandLine& line) {
             ->excludes("--checkpoint-interval");
     for (CLI::Option* option : add_share_options(*create, arguments->share)) option->needs(share);
 
-    CLI::App* update =
-        group->add_subcommand("update", "Change the settings of a share group, or of another Kafka group");
-    update->footer("Examples:\n  millrace group update shop/mail --set share.delivery.count.limit=20");
+    CLI::App* update = group->add_subcommand(
+        "update", "Change the settings or topics of a share group, or the settings of a Kafka group");
+    update->footer(
+        "Examples:\n  millrace group update shop/mail --set share.delivery.count.limit=20\n"
+        "  millrace group update shop/mail --add-topic refunds --remove-topic clicks");
     update->add_option("SCOPE/GROUP", arguments->group, "The group")->required();
     add_share_options(*update, arguments->share);
     update->add_flag("--subscriber", arguments->share.is_subscriber,
                      "Make retention keep the unfinished records, up to a topic's --keep-at-most");
+    CLI::Option* add_topic = update
+                                 ->add_option("--add-topic", arguments->streams,
+                                              "Let the share group read this topic too; repeat it for each")
+                                 ->type_name("TOPIC")
+                                 ->allow_extra_args(false);
+    update->add_option("--from", arguments->from, "Where to start in the added topics")
+        ->type_name("head|tail|TIME")
+        ->capture_default_str()
+        ->needs(add_topic);
+    CLI::Option* remove_topic =
+        update
+            ->add_option("--remove-topic", arguments->share.removed_topics,
+                         "Stop reading this topic, and drop its unfinished records; repeat it for each")
+            ->type_name("TOPIC")
+            ->allow_extra_args(false);
+    update->add_flag("--force", arguments->is_forced, "Remove a topic although workers hold its records")
+        ->needs(remove_topic);
     add_confirmation_options(*update, arguments->confirmation);
     add_client_options(*update, line);
     update->callback([&line, arguments] {
         line.action = [&line, arguments] {
-            return update_kafka_group(line, arguments->group, arguments->share, arguments->confirmation);
+            return update_kafka_group(line,
+                                      {records::KafkaGroupsRequest::CONFIGURE, arguments->group, arguments->from,
+                                       arguments->streams, arguments->is_forced, arguments->confirmation},
+                                      arguments->share);
         };
     });
 

@@ -36,7 +36,7 @@ Result<std::string> topic_in_scope(const std::string& scope, const std::string& 
 }
 
 Result<void> add_reset(const CommandLine& line, const KafkaGroupWords& words, KafkaRequest& request) {
-    const bool creates = words.action == KafkaRequest::CREATE_SHARE;
+    const bool creates = words.action != KafkaRequest::RESET;
     const Error unfit{ErrorCode::kInvalidArgument,
                       creates ? "a share group starts with --from head, --from tail or --from TIME"
                               : "a Kafka group continues with --to head, --to tail or --to TIME"};
@@ -171,6 +171,23 @@ OldOffsets old_offsets(const records::KafkaGroup& group, const KafkaRequest& cha
     return old;
 }
 
+bool names_topic(const auto& message, const std::string& name) {
+    return std::ranges::count(message.topics(), name, &records::KafkaGroup::Topic::name) > 0;
+}
+
+Result<void> check_new_topics(StreamManager& streams, const records::KafkaGroup& group, const KafkaRequest& change) {
+    const auto target = group.settings().find(kDeadLetterSetting);
+    for (const auto& topic : change.topics()) {
+        if (group.type() == "share" && target != group.settings().end() && target->second == topic.name())
+            return Error{ErrorCode::kFailedPrecondition,
+                         kafka_name(group) + " cannot read the topic that takes its dead letters"};
+        const StreamName stream{change.scope(), stream_of_topic(topic.name())};
+        MR_TRY(const std::string found, streams.topic_name(stream));
+        MR_TRY_VOID(check_is_topic(stream, found, topic.name()));
+    }
+    return ok();
+}
+
 // Repeats the server's refusals, so that a dry run or a question promises no change that would fail.
 Result<void> check_kafka_change(StreamManager& streams, const records::KafkaGroup& group, const KafkaRequest& change) {
     const auto refuse = [&](const std::string& why) {
@@ -183,15 +200,7 @@ Result<void> check_kafka_change(StreamManager& streams, const records::KafkaGrou
                       ". Stop them, and wait until their locks have ended, or add --force");
     if (change.action() == KafkaRequest::RESET && change.topics().empty() && group.topics().empty())
         return refuse(" has no offsets; name its topics");
-    const auto target = group.settings().find(kDeadLetterSetting);
-    for (const auto& topic : change.topics()) {
-        if (group.type() == "share" && target != group.settings().end() && target->second == topic.name())
-            return refuse(" cannot read the topic that takes its dead letters");
-        const StreamName stream{change.scope(), stream_of_topic(topic.name())};
-        MR_TRY(const std::string found, streams.topic_name(stream));
-        MR_TRY_VOID(check_is_topic(stream, found, topic.name()));
-    }
-    return ok();
+    return check_new_topics(streams, group, change);
 }
 
 Preview preview_kafka_change(const records::KafkaGroup& group, const KafkaRequest& change) {
@@ -201,6 +210,48 @@ Preview preview_kafka_change(const records::KafkaGroup& group, const KafkaReques
         {"resets " + kafka_group_with_lag(group), (change.to() == KafkaRequest::TIME ? "  skips up to " : "  skips ") +
                                                       counted_with_commas(static_cast<std::uint64_t>(lag), "record")},
         lag > 0 || group.queue().dead() > 0 || (group.lag_unknown() && change.to() != KafkaRequest::HEAD)};
+}
+
+struct TopicChanges {
+    KafkaRequest added;
+    KafkaRequest removed;
+};
+
+Result<TopicChanges> topic_changes(const CommandLine& line, const KafkaGroupWords& words,
+                                   const ShareGroupWords& share) {
+    MR_TRY(const KafkaRequest about, request_about(words.group, {}));
+    TopicChanges changes{about, about};
+    changes.added.set_action(KafkaRequest::RESET);
+    changes.removed.set_action(KafkaRequest::REMOVE_TOPICS);
+    changes.removed.set_force(words.is_forced);
+    MR_TRY_VOID(add_reset(line, words, changes.added));
+    for (const std::string& text : share.removed_topics) {
+        MR_TRY(const std::string topic, topic_in_scope(about.scope(), text));
+        if (names_topic(changes.added, topic))
+            return Error{ErrorCode::kInvalidArgument, "the topic '" + topic + "' is both added and removed"};
+        changes.removed.add_topics()->set_name(topic);
+    }
+    return changes;
+}
+
+Result<Preview> preview_topic_changes(StreamManager& streams, const records::KafkaGroup& group,
+                                      const TopicChanges& changes) {
+    Preview preview{{}, !changes.removed.topics().empty()};
+    const auto& added = changes.added.topics();
+    const auto is_read = [&](const auto& topic) { return names_topic(group, topic.name()); };
+    for (const auto& topic : added) preview.lines.push_back("adds topic " + topic.name());
+    MR_TRY_VOID(check_new_topics(streams, group, changes.added));
+    for (const auto& topic : changes.removed.topics()) {
+        // The group keeps the name of a deleted topic, and does not show it.
+        if (!is_read(topic) && streams.topic_name({group.scope(), stream_of_topic(topic.name())}))
+            return Error{ErrorCode::kNotFound, kafka_name(group) + " does not read the topic '" + topic.name() + "'"};
+        MR_TRY(preview.lines.emplace_back(), topic_removal(group, topic.name(), changes.removed.force()));
+    }
+    const auto stays = [&](const auto& topic) { return !names_topic(changes.removed, topic.name()); };
+    if (!changes.removed.topics().empty() && added.empty() && std::ranges::none_of(group.topics(), stays))
+        return Error{ErrorCode::kFailedPrecondition,
+                     "a share group needs a topic; add another first, or delete the group"};
+    return preview;
 }
 
 }  // namespace
@@ -271,13 +322,36 @@ int create_share_group(const CommandLine& line, const KafkaGroupWords& words, co
     return report_group_change(line, *request, "created", true);
 }
 
-int update_kafka_group(const CommandLine& line, const std::string& group, const ShareGroupWords& share,
-                       const Confirmation& confirmation) {
+Result<std::string> topic_removal(const records::KafkaGroup& group, const std::string& topic, bool is_forced) {
+    std::uint64_t lag = 0;
+    std::uint64_t locks = 0;
+    for (const auto& own : group.topics()) {
+        if (own.name() != topic) continue;
+        for (const auto& one : own.partitions()) {
+            lag += static_cast<std::uint64_t>(std::max<std::int64_t>(one.lag(), 0));
+            locks += static_cast<std::uint64_t>(one.queue().locked());
+        }
+    }
+    if (locks > 0 && !is_forced)
+        return Error{ErrorCode::kFailedPrecondition, kafka_name(group) + ": workers hold " + counted(locks, "record") +
+                                                         " of topic '" + topic +
+                                                         "'. Stop them, and wait until their locks have ended"};
+    return "removes topic " + topic + " from queue " + kafka_name(group) + ", with " +
+           (group.lag_unknown() ? "at least " : "") + counted_with_commas(lag, "unread record");
+}
+
+int update_kafka_group(const CommandLine& line, const KafkaGroupWords& words, const ShareGroupWords& share) {
+    const std::string& group = words.group;
     Result<KafkaRequest> request = request_about(group, share);
     if (!request) return fail_usage(line, request.error());
-    if (request->settings().empty())
-        return fail_usage(line, {ErrorCode::kInvalidArgument,
-                                 "say what changes, with --order, --dead-letters, --subscriber or --set"});
+    Result<TopicChanges> topics = topic_changes(line, words, share);
+    if (!topics) return fail_usage(line, topics.error());
+    const bool changes_topics = !words.topics.empty() || !share.removed_topics.empty();
+    if (request->settings().empty() && !changes_topics)
+        return fail_usage(
+            line,
+            {ErrorCode::kInvalidArgument,
+             "say what changes, with --order, --dead-letters, --subscriber, --set, --add-topic or --remove-topic"});
     // Settings may precede their group, so a misspelt name would go unnoticed.
     const auto found = call_kafka_groups(line, *request);
     if (!found && found.error().is(ErrorCode::kNotFound)) {
@@ -289,21 +363,32 @@ int update_kafka_group(const CommandLine& line, const std::string& group, const 
         }
     }
     if (!found) return fail(line, found.error());
+    if (changes_topics && found->groups(0).type() != "share")
+        return fail(line, {ErrorCode::kFailedPrecondition,
+                           kafka_text(group) + " is no share group, so its consumers choose their topics"});
     *request->mutable_topics() = found->groups(0).topics();
+    // A reset would drop the progress in a topic that the group reads already.
+    auto& added = *topics->added.mutable_topics();
+    const auto is_read = [&](const auto& topic) { return names_topic(*request, topic.name()); };
+    added.erase(std::remove_if(added.begin(), added.end(), is_read), added.end());
+    request->mutable_topics()->MergeFrom(added);
     if (const Result<void> checked = check_sources(line, *request, share); !checked) return fail(line, checked.error());
     request->clear_topics();
     request->set_action(KafkaRequest::CONFIGURE);
-    const auto preview = [&](Client&) -> Result<Preview> {
+    const auto preview = [&](Client& client) -> Result<Preview> {
         // The command prepares only the topic of --dead-letters. The server can judge one from --set as it is.
         KafkaRequest trial = *request;
         trial.set_only_checks(true);
         if (share.dead_letters) trial.mutable_settings()->erase(kDeadLetterSetting);
         MR_TRY_VOID(call_kafka_groups(line, trial));
         const records::KafkaGroup& now = found->groups(0);
-        if (!subscribes(now.settings()) || !request->settings().contains(kafka::groups::kSubscriberSetting) ||
-            subscribes(request->settings()))
-            return Preview{{"updates " + kafka_group_with_lag(now)}, false};
-        return Preview{{"ends the wait of retention for " + kafka_group_with_lag(now)}};
+        MR_TRY(Preview all, preview_topic_changes(client.streams(), now, *topics));
+        const bool unsubscribes = subscribes(now.settings()) && !subscribes(request->settings()) &&
+                                  request->settings().contains(kafka::groups::kSubscriberSetting);
+        all.lines.insert(all.lines.begin(),
+                         (unsubscribes ? "ends the wait of retention for " : "updates ") + kafka_group_with_lag(now));
+        all.has_loss = all.has_loss || unsubscribes;
+        return all;
     };
     records::KafkaGroup changed = found->groups(0);
     for (const auto& [name, value] : request->settings()) {
@@ -311,8 +396,11 @@ int update_kafka_group(const CommandLine& line, const std::string& group, const 
         if (value.empty()) changed.mutable_settings()->erase(name);
     }
     remark_on_settings(line, "group " + kafka_text(group), server::group_setting_notes(changed));
-    if (const auto code = confirm_loss(line, confirmation, preview)) return *code;
-    const auto reply = change_kafka_group(line, *request, share);
+    if (const auto code = confirm_loss(line, words.confirmation, preview)) return *code;
+    auto reply = request->settings().empty() ? found : change_kafka_group(line, *request, share);
+    for (const KafkaRequest& next : {topics->added, topics->removed}) {
+        if (reply && !next.topics().empty()) reply = call_kafka_groups(line, next);
+    }
     return reply ? report_group_change(line, *request, "updated", true) : fail(line, reply.error());
 }
 

@@ -26,6 +26,7 @@ struct ShareGroupWords {
     std::optional<std::string> dead_letters{};
     std::vector<std::string> settings{};  // NAME=VALUE
     bool is_subscriber = false;
+    std::vector<std::string> removed_topics{};
 };
 
 // Parses SCOPE/ID. The id may be any text.
@@ -40,8 +41,8 @@ Result<records::KafkaGroupsRequest> share_creation(const CommandLine& line, cons
 int retry_share_group(const CommandLine& line, const std::string& group);
 int create_share_group(const CommandLine& line, const KafkaGroupWords& words, const ShareGroupWords& share,
                        bool if_not_exists);
-int update_kafka_group(const CommandLine& line, const std::string& group, const ShareGroupWords& share,
-                       const Confirmation& confirmation);
+// `words` has the topics to add, and where the group starts in them.
+int update_kafka_group(const CommandLine& line, const KafkaGroupWords& words, const ShareGroupWords& share);
 
 // Returns the exit code. With `if_missing`, the user may have meant a reader group, and gets that error unless the
 // Kafka group exists.
@@ -54,6 +55,8 @@ Result<records::KafkaGroups> list_kafka_groups(const CommandLine& line, const st
 // Asks whether the server would take the request's settings. It leaves out the topic for dead letters, which the caller
 // may have yet to prepare.
 Result<void> check_group_settings(const CommandLine& line, records::KafkaGroupsRequest request);
+// Names the loss if the queue stops reading the topic. Fails if workers hold its records, unless `is_forced`.
+Result<std::string> topic_removal(const records::KafkaGroup& group, const std::string& topic, bool is_forced);
 // Whether retention waits for a queue with these settings.
 bool subscribes(const google::protobuf::Map<std::string, std::string>& settings);
 int print_kafka_groups(const CommandLine& line, const std::string& scope, bool in_detail);

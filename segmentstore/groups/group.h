@@ -102,7 +102,10 @@ public:
     // A share group reads its topics by name. It begins at the head of one that has replaced a deleted one.
     bool reads(const std::string& topic) const;
     // Moves the given partitions of a share group, which it creates if need be. It chooses the numbers itself.
-    Refusal reset_starts(const Starts& starts, const Context& context);
+    // With `adds_live`, a share group with members takes topics that are new to it.
+    Refusal reset_starts(const Starts& starts, const Context& context, bool adds_live = false);
+    // Drops the starts in all topics of this name, also in deleted ones.
+    void forget_topics(const std::string& name);
 
     // These return the error of the whole request, which then has changed nothing.
     Code commit(const Claim& claim, std::span<OffsetEdit> edits, const Context& context);

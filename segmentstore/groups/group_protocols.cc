@@ -136,6 +136,14 @@ BeatReply Group::heartbeat(GroupType wanted, const Beat& beat, const Origin& ori
                            const Context& context) {
     Starts fresh;
     if (wanted == GroupType::kShare && inputs.lookup == StepInputs::Lookup::kDone) {
+        // A topic that does not exist yet counts too, or its creation would end a running member.
+        const std::vector<std::string>& names = inputs.subscription.names;
+        if (const auto other = std::ranges::find_if(names, [this](const auto& name) { return !reads(name); });
+            other != names.end() && share_settings(settings_).has_named_topics) {
+            return {0, Code::kInvalidRequest,
+                    "the share group does not read the topic " + shown_setting(*other) +
+                        "; use another group.id, or add the topic with 'millrace group update --add-topic'"};
+        }
         for (const auto& [id, topic] : inputs.topics) {
             if (reads(topic.name)) continue;
             if (!inputs.starts.contains(id)) return {0, Code::kCoordinatorLoadInProgress};
@@ -194,9 +202,16 @@ void Group::weigh_terms() {
     for (const auto& [id, topic] : starts_) terms_weight_ += starts_weight(topic);
 }
 
-Refusal Group::reset_starts(const Starts& starts, const Context& context) {
+void Group::forget_topics(const std::string& name) {
+    for (const auto& [id, topic] : Starts{starts_}) {
+        if (topic.name == name) forget_topic(id);
+    }
+}
+
+Refusal Group::reset_starts(const Starts& starts, const Context& context, bool adds_live) {
     if (type() != GroupType::kShare && !is_unused()) return {Code::kGroupIdNotFound, "it is no share group"};
-    if (size() > 0) return {Code::kNonEmptyGroup};
+    const auto is_read = [this](const auto& one) { return reads(one.second.name); };
+    if (size() > 0 && (!adds_live || std::ranges::any_of(starts, is_read))) return {Code::kNonEmptyGroup};
     if (const Refusal refusal = check_starts(starts, context)) return refusal;
     if (type() != GroupType::kShare) convert({}, {GroupType::kShare, 0, context}, context);
     put_starts(starts, context);

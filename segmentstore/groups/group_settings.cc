@@ -22,6 +22,7 @@ constexpr auto kGroupSettings = std::to_array<TopicSetting>({
     {.name = "millrace.share.order", .initial = "none", .choices = "none,key"},
     {"millrace.share.retry.ms", kWhole, "0", 0, 3'600'000},
     {kSubscriberSetting, kSwitch, "false"},
+    {.name = kTopicsSetting, .initial = "any", .choices = "any,named"},
     {"share.assignment.interval.ms", kWhole, "1000", 0, 15'000},
     {"share.assignor.offload.enable", kSwitch, "true"},
     {.name = kStartSetting, .initial = "latest"},
@@ -88,7 +89,8 @@ Result<std::string> checked_group_setting(std::string_view name, std::optional<s
 
 Result<std::string> checked_group_default(std::string_view name, std::string_view value) {
     // A change of the first needs permissions for the group's topics, and one of the second a group without members.
-    if (name == kDeadLettersSetting || name == "millrace.share.order")
+    // With the third, no consumer could create a group.
+    if (name == kDeadLettersSetting || name == "millrace.share.order" || name == kTopicsSetting)
         return Error{ErrorCode::kInvalidArgument, std::string{name} + " has no default; set it for each group"};
     return checked_group_setting(name, value);
 }
@@ -115,7 +117,8 @@ ShareSettings share_settings(const GroupSettings& given) {
             .is_ordered = setting_text(given, "millrace.share.order") == "key",
             .may_renew = setting_text(given, "share.renew.acknowledge.enable") == "true",
             .dead_letters = setting_text(given, kDeadLettersSetting),
-            .copies_dead = setting_text(given, "errors.deadletterqueue.copy.record.enable") == "true"};
+            .copies_dead = setting_text(given, "errors.deadletterqueue.copy.record.enable") == "true",
+            .has_named_topics = setting_text(given, kTopicsSetting) == "named"};
 }
 
 Pace pace_of(const GroupSettings& given, const GroupSettings& defaults, GroupType type) {

@@ -18,6 +18,8 @@ namespace millrace::kafka::groups {
 inline constexpr const char* kStartSetting = "share.auto.offset.reset";
 inline constexpr const char* kDeadLettersSetting = "errors.deadletterqueue.topic.name";
 inline constexpr const char* kSubscriberSetting = "millrace.share.subscriber";
+// With the value "named", a consumer cannot add a topic to the share group.
+inline constexpr const char* kTopicsSetting = "millrace.share.topics";
 // A topic takes dead letters only while this setting of its own is true.
 inline constexpr const char* kTakesDeadLettersSetting = "errors.deadletterqueue.group.enable";
 
@@ -47,6 +49,7 @@ struct ShareSettings {
     bool may_renew = true;
     std::string dead_letters{};  // a topic of the group's scope; empty: none
     bool copies_dead = false;    // a letter has the record's key and value
+    bool has_named_topics = false;
     bool operator==(const ShareSettings&) const = default;
 };
 ShareSettings share_settings(const GroupSettings& given);

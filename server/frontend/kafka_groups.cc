@@ -49,7 +49,8 @@ std::optional<records::KafkaGroupsRequest::Action> ticket_action(const records::
     const Request::Action action = request.action();
     if (action == Request::ABORT_TRANSACTION) return Request::TRANSACTION_TICKET;
     if (action == Request::RESET || action == Request::DELETE || action == Request::COPY || action == Request::RETRY ||
-        action == Request::CREATE_SHARE || (action == Request::CONFIGURE && !request.only_checks()))
+        action == Request::CREATE_SHARE || action == Request::REMOVE_TOPICS ||
+        (action == Request::CONFIGURE && !request.only_checks()))
         return Request::TICKET;
     return std::nullopt;
 }

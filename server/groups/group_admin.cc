@@ -391,6 +391,11 @@ GroupAdmin::Answer GroupAdmin::serve_group(const Caller& caller, Request request
         }
         MR_CO_TRY_VOID(co_await locate(request, asked));
     }
+    const bool removes = action == Request::REMOVE_TOPICS;
+    if (removes) {
+        MR_CO_TRY_VOID(name_removed_topics(caller, request, group, topics));
+        for (const std::string& name : topics) detail.append(detail.empty() ? "" : " ").append(name);
+    }
     if (configures) {
         MR_CO_TRY_VOID(co_await check_settings(caller, request, group));
         for (const auto& [name, value] : groups::GroupSettings{request.settings().begin(), request.settings().end()})
@@ -401,13 +406,14 @@ GroupAdmin::Answer GroupAdmin::serve_group(const Caller& caller, Request request
                              .action = action == Request::RESET          ? "resetKafkaGroup"
                                        : action == Request::CREATE_SHARE ? "createShareGroup"
                                        : action == Request::CONFIGURE    ? "configureKafkaGroup"
+                                       : removes                         ? "removeShareTopics"
                                        : action == Request::RETRY        ? "retryShareGroup"
                                                                          : "deleteKafkaGroup",
                              .object = request.scope() + "/" + escaped_group_id(request.group()),
                              .detail = detail};
     const bool changes = action != Request::CONFIGURE || (!request.only_checks() && !request.settings().empty());
     if (changes) MR_CO_TRY_VOID(check_owner(caller, owner_name(caller), request, group));
-    if (!moves) {
+    if (!moves && !removes) {
         topics.clear();
         for (const auto& topic : group.topics()) topics.insert(topic.name());
     }
@@ -416,8 +422,9 @@ GroupAdmin::Answer GroupAdmin::serve_group(const Caller& caller, Request request
         co_return co_await audit::change(entry, retry_dead_records(std::move(request), std::move(topics)));
     }
     // The coordinator refuses a group with members, whose work must not pause for that.
-    const bool suspends = (action == Request::RESET || action == Request::DELETE) && group.nonce() != 0 &&
-                          group.member_count() == 0 && !request.force();
+    const bool ends_progress =
+        removes || ((action == Request::RESET || action == Request::DELETE) && group.member_count() == 0);
+    const bool suspends = ends_progress && group.nonce() != 0 && !request.force();
     if (suspends) MR_CO_TRY_VOID(co_await suspend_queues(request.scope(), request.group(), topics));
     // A group that an operator prepares has no owner, so that its first consumer may commit without being a member.
     request.set_owner(may_manage(caller, {request.scope(), request.group()}, "", {}) ? "" : owner_name(caller));

@@ -60,6 +60,9 @@ private:
     Answer abort_transaction(const Caller& caller, Request request);
     // Checks the values and the permissions, and leaves only the settings that change.
     Task<Result<void>> check_settings(const Caller& caller, Request& request, const records::KafkaGroup& group);
+    // Puts the topics into the request, if the caller may remove them from the group.
+    Result<void> name_removed_topics(const Caller& caller, Request& request, const records::KafkaGroup& group,
+                                     const std::set<std::string>& topics) const;
     // Fills in the offsets of the request's topics. None lies after its partition's end in `asked`.
     Task<Result<void>> locate(Request& request, const Request& asked);
 

@@ -84,15 +84,29 @@ bool names_topic(const records::KafkaGroup& group, const std::string& name) {
     return std::ranges::any_of(group.topics(), [&](const auto& topic) { return topic.name() == name; });
 }
 
+groups::Refusal remove_topics(groups::Group& group, const GroupsRequest& request) {
+    const std::set<std::string> subscribed = group.subscriptions().value_or(std::set<std::string>{});
+    for (const auto& topic : request.topics()) {
+        if (subscribed.contains(topic.name()))
+            return {
+                Code::kGroupSubscribedToTopic,
+                "a consumer of the share group subscribes to the topic; stop it, and wait until its session has ended"};
+        group.forget_topics(topic.name());
+    }
+    if (!group.starts().empty()) return {};
+    return {Code::kInvalidRequest, "a share group needs a topic; add another first, or delete the group"};
+}
+
 // The caller passes a copy of the group, because a refusal may come halfway.
 groups::Refusal change_group(groups::Group& group, const GroupsRequest& request, const groups::Context& context) {
+    if (request.action() == GroupsRequest::REMOVE_TOPICS) return remove_topics(group, request);
     if (request.action() != GroupsRequest::RESET) {
         const groups::Refusal refusal =
             group.configure({request.settings().begin(), request.settings().end()}, context);
         if (refusal || request.action() == GroupsRequest::CONFIGURE) return refusal;
     }
     if (request.action() == GroupsRequest::CREATE_SHARE || group.type() == groups::GroupType::kShare)
-        return group.reset_starts(to_starts(request.topics()), context);
+        return group.reset_starts(to_starts(request.topics()), context, true);
     std::vector<groups::OffsetEdit> edits;
     for (const auto& topic : request.topics()) {
         for (const auto& one : topic.partitions()) {
@@ -471,8 +485,10 @@ Task<Result<records::KafkaGroups>> LocalGroups::answer(GroupsRequest request) {
         if (!only_configures) *reply.add_groups() = to_record(key, group);
         return group.exists() || changes ? Code::kNone : Code::kGroupIdNotFound;
     };
-    MR_CO_TRY_VOID(
-        co_await run(key, changes ? RequestKind::kAdds : RequestKind::kOther, step, changes ? &once : nullptr));
+    const RequestKind kind = request.action() == GroupsRequest::REMOVE_TOPICS ? RequestKind::kFrees
+                             : changes                                        ? RequestKind::kAdds
+                                                                              : RequestKind::kOther;
+    MR_CO_TRY_VOID(co_await run(key, kind, step, changes ? &once : nullptr));
     if (is_taken)
         co_return Error{ErrorCode::kAlreadyExists,
                         "Kafka group '" + key.scope + "/" + escaped_group_id(key.id) + "' exists already"};

@@ -9,6 +9,21 @@
 #include "server/groups/group_admin.h"
 
 namespace millrace::kafka::group_service {
+namespace {
+
+// A share group can refuse the topics that its creator has not named, and a user can remove a topic.
+inline constexpr Feature kNamedTopics{7};
+
+bool allows_named_topics(const Shared& shared) {
+    return allows(shared.loops.front()->shard.commons().options.level(), kNamedTopics);
+}
+
+Error named_topics_need_upgrade() {
+    return {ErrorCode::kFailedPrecondition,
+            "a queue can refuse or lose a topic from feature level 7 on. Run 'millrace cluster finish-upgrade'"};
+}
+
+}  // namespace
 
 groups::Starts to_starts(const google::protobuf::RepeatedPtrField<records::KafkaGroup::Topic>& topics) {
     groups::Starts starts;
@@ -43,10 +58,16 @@ Task<Result<void>> GroupAdmin::check_settings(const Caller& caller, Request& req
     if (co_await is_missing_scope(shared_, scope))
         co_return Error{ErrorCode::kFailedPrecondition,
                         "the scope " + scope + " does not exist. Run 'millrace scope create " + scope + "'"};
-    const groups::GroupSettings asked{request.settings().begin(), request.settings().end()};
+    groups::GroupSettings asked{request.settings().begin(), request.settings().end()};
+    // The tools leave this to the server, because only that knows the level.
+    if (request.action() == Request::CREATE_SHARE && allows_named_topics(shared_))
+        asked.try_emplace(groups::kTopicsSetting, "named");
     request.clear_settings();
     for (const auto& [name, text] : asked) {
-        MR_CO_TRY(const std::string value, groups::checked_group_setting(name, text.empty() ? NullableString{} : text));
+        MR_CO_TRY(std::string value, groups::checked_group_setting(name, text.empty() ? NullableString{} : text));
+        if (name == groups::kTopicsSetting && value == "any") value.clear();
+        if (name == groups::kTopicsSetting && !value.empty() && !allows_named_topics(shared_))
+            co_return named_topics_need_upgrade();
         if (value == (group.settings().contains(name) ? group.settings().at(name) : "")) continue;
         (*request.mutable_settings())[name] = value;
         if (name == groups::kSubscriberSetting && value == "true") {
@@ -80,6 +101,18 @@ Task<Result<void>> GroupAdmin::check_settings(const Caller& caller, Request& req
         }
     }
     co_return ok();
+}
+
+Result<void> GroupAdmin::name_removed_topics(const Caller& caller, Request& request, const records::KafkaGroup& group,
+                                             const std::set<std::string>& topics) const {
+    if (!allows_named_topics(shared_)) return named_topics_need_upgrade();
+    if (group.nonce() == 0) return Error{ErrorCode::kFailedPrecondition, "only a share group can lose a topic"};
+    for (const std::string& name : topics) {
+        MR_TRY_VOID(check_topic_name(name));
+        MR_TRY_VOID(need_for_group_call(caller, Permission::kRead, auth::stream_resource(request.scope(), name)));
+        request.add_topics()->set_name(name);
+    }
+    return ok();
 }
 
 Task<Result<void>> GroupAdmin::refresh_queues(std::string scope, std::string group, bool is_forced) {

@@ -182,10 +182,7 @@ Task<DeleteShareGroupOffsetsResponse> serve(Exchange& exchange, DeleteShareGroup
             if (one.error_code != Code::kNone && one.error_code != Code::kUnknownTopicOrPartition) continue;
             if (one.error_code == Code::kNone && !group.reads(one.topic_name))
                 one.error_code = Code::kUnknownTopicOrPartition;
-            // This includes deleted topics, whose names the group has kept.
-            for (const auto& [topic_id, topic] : groups::Starts{group.starts()}) {
-                if (topic.name == one.topic_name) group.forget_topic(topic_id);
-            }
+            group.forget_topics(one.topic_name);
         }
         return Code::kNone;
     };
