@@ -8,7 +8,9 @@
 
 #include <array>
 #include <functional>
+#include <tuple>
 
+#include "common/model/topic.h"
 #include "common/runtime/random.h"
 #include "segmentstore/groups/window.h"
 #include "tests/sim/scoped_mutant.h"
@@ -46,14 +48,14 @@ public:
 
     // Returns the first broken rule.
     std::string run() {
-        queue_.begin({1}, 0);
+        queue_.begin({1}, end_);
         window_.emplace(queue_, settings_, now_);
         for (int step = 0; step < 600 && fault_.empty(); ++step) {
             const std::uint64_t kind = below(24);
             if (kind < 3) append();
             if ((kind >= 3 && kind < 6) || kind > 21) read();
             if (kind >= 6 && kind < 10) take();
-            if (kind >= 10 && kind < 14) settle(1 + below(3), static_cast<Outcome>(1 + below(7)));
+            if (kind >= 10 && kind < 14) settle(1 + below(3), static_cast<Outcome>(1 + below(8)));
             if (kind == 14) pass_time(Time{100 * below(5)});
             if (kind == 15 && deletes_) remove();
             if (kind == 16) write_letters(random_.one_in(2));
@@ -81,6 +83,8 @@ private:
         bool is_deleted = false;
         bool may_return = false;  // by a retry
         bool was_parked = false;
+        std::size_t company = 0;      // the size of its last reply
+        std::uint64_t passed_by = 0;  // the worker that has passed it on
     };
 
     std::uint64_t below(std::uint64_t bound) { return random_.between(0, bound); }
@@ -94,6 +98,17 @@ private:
     // The pause of a parked record ends only when its turn comes.
     bool is_waiting(const Entry& one) const {
         return one.mark.state == kWaiting || (one.mark.state == kPaused && one.until <= now_);
+    }
+    static bool is_in_prelude(std::int64_t offset) {
+        return offset > kOffsetAfterPrelude / 2 && offset < kOffsetAfterPrelude;
+    }
+    // Copies the pauses that the window has ended early, if `may_end` allows that.
+    void follow_ended_pauses(const std::function<bool(const Entry&)>& may_end) {
+        for (auto& [offset, one] : list_) {
+            const ParkedRecord* const parked = queue_.parked().find(hash_of(offset, one), offset);
+            const RecordState state = parked != nullptr ? parked->state : queue_.mark_at(offset).state;
+            if (one.mark.state == kPaused && state == kWaiting && may_end(one)) one.mark.state = kWaiting;
+        }
     }
     bool is_stuck(const Entry& one) const { return one.key && stuck_keys_.contains(*one.key); }
     static std::uint64_t hash_of(std::int64_t offset, const Entry& one) {
@@ -122,7 +137,7 @@ private:
         for (std::uint64_t left = random_.one_in(8) ? 8 : 1; left > 0; --left) {
             Entry& one = list_[end_] = {std::to_string(random_.one_in(2) ? 0 : below(keys_)),
                                         std::to_string(end_) + std::string(below(3) * 600, '.')};
-            if (random_.one_in(8)) one.key.reset();
+            if (random_.one_in(8) || is_in_prelude(end_)) one.key.reset();
             end_ += random_.one_in(30) ? std::int64_t{1} << 33 : random_.one_in(4) ? 3 : 1;
         }
     }
@@ -148,10 +163,13 @@ private:
     }
     void take() {
         const std::uint64_t holder = 1 + below(3);
-        const Window::Slots slots = window_->choose(1 + below(4), below(5000));
+        const std::vector<Window::Worker> idle(below(2), 1 + below(3));
+        window_->pass_on({&holder, 1}, now_);
+        follow_ended_pauses([&](const Entry& one) { return one.passed_by != 0 && one.passed_by != holder; });
+        const Window::Slots slots = window_->choose(1 + below(4), below(5000), true, false, {holder, idle});
         ByteBuffer batches;
         Window::write(slots, batches);
-        window_->lock(slots, holder, now_);
+        window_->lock(slots, holder, now_, holder);
         for (ByteView rest = batches.view(); !rest.empty();) {
             RecordWalk walk = RecordWalk::open(rest, decompressor_).value();
             for (Record record; walk.next(record);) {
@@ -169,6 +187,11 @@ private:
                 for (auto other = list_.find(offset); other != list_.end() && settings_.is_ordered && one.key; ++other)
                     expect(other->second.key != one.key || other->second.mark.state != kLocked, "two locks of a key",
                            offset);
+                for (auto other = list_.begin(); other->first < offset && is_in_prelude(other->first); ++other)
+                    expect(!settings_.is_ordered || !is_open(other->second) || other->second.is_deleted,
+                           "a record that passes the prelude", offset);
+                one.company = slots.size();
+                one.passed_by = 0;
                 one.mark = {kLocked, static_cast<std::int16_t>(one.mark.deliveries + 1), holder,
                             std::chrono::ceil<LockLength>(settings_.lock),
                             settings_.is_ordered ? LockOrder::kAllOfKey : LockOrder::kNone};
@@ -184,6 +207,11 @@ private:
     }
     void end_lock(std::int64_t offset, Entry& one, Outcome outcome, Time pause = {}) {
         std::int16_t count = one.mark.deliveries;
+        if (outcome == Outcome::kPassOn) {
+            one.passed_by = one.mark.holder;
+            outcome = Outcome::kUndelivered;
+        }
+        if (outcome != Outcome::kRelease) one.company = 0;
         const bool is_exhausted = settings_.delivery_limit > 0 && count >= settings_.delivery_limit;
         if (outcome == Outcome::kAccept) {
             one.mark = {kFinished};
@@ -198,20 +226,28 @@ private:
             if (outcome == Outcome::kLapse && stored.until > now_ + pause &&
                 stored.until < now_ + pause + settings_.lock)
                 pause = stored.until - now_;
+            // The pauses that it was spared come before its last delivery.
+            if (outcome != Outcome::kUndelivered && count + 1 == settings_.delivery_limit) {
+                pause = std::max(pause, stored.until - now_);
+                one.company = 0;
+            }
             one.mark = {pause > Time{0} ? kPaused : kWaiting, count};
             one.until = now_ + pause;
         }
     }
     void settle(std::uint64_t holder, Outcome outcome) {
-        const Time pause{outcome == Outcome::kUndelivered ? 300 * below(2) : 0};
+        const Time pause{outcome == Outcome::kUndelivered || outcome == Outcome::kPassOn ? 300 * below(2) : 0};
+        const bool settles_all = random_.one_in(2);
         for (auto& [offset, one] : list_) {
-            if (random_.one_in(2) || is_stuck(one)) continue;
+            if ((!settles_all && random_.one_in(2)) || is_stuck(one)) continue;
             const bool holds = one.mark.holder == holder;
             expect(window_->settle(holder, offset, offset + 1, outcome, now_, pause) == (holds ? 1 : 0),
                    "another holder", offset);
             if (holds && outcome == Outcome::kRenew) one.until = std::max(one.until, end_of_lock(one));
             if (holds && outcome != Outcome::kRenew) end_lock(offset, one, outcome, pause);
+            has_succeeded_ = has_succeeded_ || (holds && outcome == Outcome::kAccept);
         }
+        follow_spared_pauses();
     }
     void pass_time(Time time) {
         if (now_ += time; window_->due() > now_) return;
@@ -220,6 +256,10 @@ private:
             if (one.until <= now_ && one.mark.state == kPaused) one.mark.state = kWaiting;
             if (one.until <= now_ && one.mark.state == kLocked) end_lock(offset, one, Outcome::kLapse);
         }
+        follow_spared_pauses();
+    }
+    void follow_spared_pauses() {
+        follow_ended_pauses([this](const Entry& one) { return one.company > 1 && has_succeeded_; });
     }
     // A cleaning removes any records, and a truncation the oldest.
     void remove() {
@@ -342,7 +382,8 @@ private:
     const std::uint64_t keys_ = random_.one_in(2) ? 5 : 20;
     std::set<std::string> stuck_keys_;
     std::map<std::int64_t, Entry> list_;
-    std::int64_t end_ = 0;
+    std::int64_t end_ = random_.one_in(4) ? kOffsetAfterPrelude - 40 : 0;
+    bool has_succeeded_ = false;
     std::int64_t dead_ = 0;  // without the deleted records
     Time now_{0};
     Queue queue_;
@@ -360,7 +401,8 @@ TEST(QueueMutants, AreNoticed) {
     for (const char* name :
          {"queues.new_owner_frees_locks", "queues.two_records_of_a_key", "queues.letter_after_finish",
           "queues.deleted_lock_frees_key", "queues.new_owner_forgets_backlogs", "queues.retry_twice",
-          "queues.overtakes_parked", "queues.parked_in_backlog", "queues.rewrite_drops_parked"}) {
+          "queues.overtakes_parked", "queues.parked_in_backlog", "queues.rewrite_drops_parked",
+          "queues.prelude_in_any_order"}) {
         const sim::ScopedMutant mutant{name};
         std::uint64_t seed = 1;
         while (seed <= 100 && QueueModel{seed}.run().empty()) ++seed;
@@ -393,8 +435,8 @@ protected:
     void begin(std::int64_t records, ShareSettings settings, std::function<std::string(std::int64_t)> key_at = {}) {
         end_ = records;
         key_at_ = key_at ? std::move(key_at) : [](std::int64_t offset) { return std::to_string(offset); };
-        settings.is_ordered = true;
-        queue_.begin({.nonce = 1, .partition = "p"}, 0);
+        settings.is_ordered = is_ordered_;
+        queue_.begin({.nonce = 1, .partition = "p"}, first_);
         window_.emplace(queue_, settings, now_);
     }
     // Reads until the window has records, and locks them.
@@ -406,15 +448,16 @@ protected:
             Window::Read read{lack ? lack->offset : window_->filled(), lack && lack->unpaid_bytes > 0};
             while (read.cursor < std::min(end_, read.first + 500)) {
                 const std::string key = key_at_(read.cursor);
-                if (!window_->offer(read, read.cursor, {.key = as_bytes(key), .value = as_bytes(value_)})) break;
+                const auto known_key = key.empty() ? std::nullopt : std::optional{as_bytes(key)};
+                if (!window_->offer(read, read.cursor, {.key = known_key, .value = as_bytes(value_)})) break;
             }
             window_->end_read(read);
             if (read.is_paid) break;
         }
-        const Window::Slots slots = window_->choose(records_max, SIZE_MAX);
+        const Window::Slots slots = window_->choose(records_max, SIZE_MAX, true, false, {holder, idle_});
         std::vector<std::int64_t> offsets;
         for (const Window::Slot* const slot : slots) offsets.push_back(slot->offset);
-        window_->lock(slots, holder, now_);
+        window_->lock(slots, holder, now_, holder);
         (void)queue_.take_change();
         return offsets;
     }
@@ -445,6 +488,9 @@ protected:
     std::int64_t end_ = 0;
     std::function<std::string(std::int64_t)> key_at_;
     std::string value_;
+    bool is_ordered_ = true;
+    std::int64_t first_ = 0;
+    std::vector<Window::Worker> idle_;
 };
 
 TEST_F(QueueRules, AStuckKeyStopsNoOtherAndTakesNoMemory) {
@@ -650,13 +696,164 @@ TEST_F(QueueRules, ReleasedPollsDoNotEndBatching) {
     }
 }
 
-TEST_F(QueueRules, AWorkerThatReleasesWholePollsForOneRecordFinishesTheOthers) {
-    begin(500, {});
-    for (int turn = 0; turn < 200; ++turn, now_ += Time{30'000}) {
-        const std::vector<std::int64_t> poll = take(500);
-        settle(std::ranges::count(poll, 77) > 0 ? Outcome::kRelease : Outcome::kAccept);
+// The workers release each poll that has a bad record.
+class BulkWorkers : public QueueRules {
+protected:
+    using IsBad = std::function<bool(std::int64_t)>;
+    struct Cost {
+        int polls = 0;
+        Time idle{0};
+        int deliveries = 0;  // the most of a good record
+    };
+
+    // Works until all good records are accepted, or for `most` of idle time.
+    Cost work(const IsBad& is_bad, std::uint64_t workers = 1, Time most = Time{600'000}) {
+        Cost cost;
+        std::int64_t left = 0;
+        for (std::int64_t offset = 0; offset < end_; ++offset) left += is_bad(offset) ? 0 : 1;
+        const bool ends_early = left > 0;
+        while ((left > 0 || !ends_early) && cost.idle < most) {
+            std::vector<std::vector<std::int64_t>> polls;
+            while (polls.size() < workers) polls.push_back(take(500, polls.size() + 1));
+            const int before = cost.polls;
+            for (std::uint64_t holder = 1; holder <= workers; ++holder) {
+                const std::vector<std::int64_t>& poll = polls[holder - 1];
+                if (poll.empty()) continue;
+                ++cost.polls;
+                const bool fails = std::ranges::any_of(poll, is_bad);
+                for (const std::int64_t offset : fails ? std::vector<std::int64_t>{} : poll)
+                    cost.deliveries = std::max<int>(cost.deliveries, queue_.mark_at(offset).deliveries);
+                if (!fails) left -= std::ssize(poll);
+                settle(fails ? Outcome::kRelease : Outcome::kAccept, holder);
+            }
+            if (cost.polls > before) continue;
+            now_ += Time{100};
+            cost.idle += Time{100};
+        }
+        return cost;
     }
-    EXPECT_EQ(window_->size(), 1u);
+
+    // Those of a group that a consumer has created, of a queue, and of a queue with dead letters.
+    const std::array<ShareSettings, 3> kinds_{ShareSettings{}, ShareSettings{.retry = Time{1000}},
+                                              ShareSettings{.retry = Time{1000}, .delivery_limit = 5}};
+};
+
+TEST_F(BulkWorkers, FinishTheGoodRecordsWithoutAPause) {
+    const std::vector<std::tuple<const char*, IsBad, int>> cases{
+        {"one", [](std::int64_t offset) { return offset == 50; }, 45},
+        {"the last", [](std::int64_t offset) { return offset == 4999; }, 45},
+        {"1 %", [](std::int64_t offset) { return offset % 100 == 50; }, 1100},
+        {"a whole poll", [](std::int64_t offset) { return offset < 500; }, 300}};
+    for (const auto& [name, is_bad, polls_max] : cases) {
+        for (int variant = 0; variant < 12; ++variant) {
+            SCOPED_TRACE(std::string{name} + ", variant " + std::to_string(variant));
+            const ShareSettings& settings = kinds_.at(static_cast<std::size_t>(variant % 3));
+            is_ordered_ = variant % 2 == 0;
+            begin(5000, settings);
+            const Cost cost = work(is_bad, variant < 6 ? 1 : 4);
+            EXPECT_LE(cost.polls, polls_max);
+            // If every first poll fails, nothing tells that from an outage.
+            EXPECT_LE(cost.idle, polls_max == 1100 ? settings.retry : Time{0});
+            EXPECT_LE(cost.deliveries, 4);
+        }
+    }
+    const sim::ScopedMutant mutant{"queues.blames_whole_reply"};
+    begin(5000, kinds_[1]);
+    EXPECT_GE(work(std::get<1>(cases[0])).idle, Time{7000});
+}
+
+TEST_F(BulkWorkers, SpendNoMoreDeliveriesInAnOutageAndRecoverInFewPolls) {
+    for (const ShareSettings& settings : kinds_) {
+        begin(2000, settings);
+        take(10);
+        settle(Outcome::kAccept);
+        const Cost outage = work([](std::int64_t) { return true; }, 1, Time{10'000});
+        EXPECT_EQ(queue_.head().dead, 0);
+        // Without a pause of its own, a group pauses from the fifth delivery on.
+        EXPECT_EQ(window_->worst().value().mark.deliveries, settings.retry > Time{0} ? 4 : 8);
+        EXPECT_LE(outage.polls, settings.retry > Time{0} ? 2400 : 8400);
+        if (settings.delivery_limit > 0) continue;
+        EXPECT_LE(work([](std::int64_t offset) { return offset < 10; }).polls, 40);
+    }
+}
+
+TEST_F(BulkWorkers, FindABadRecordAfterAnOutageWithoutAnotherPause) {
+    begin(3000, {});
+    work([](std::int64_t) { return true; }, 1, Time{60'000});
+    now_ += Time{30'000};
+    const Cost cost = work([](std::int64_t offset) { return offset % 1000 == 700; });
+    EXPECT_LE(cost.polls, 150);
+    EXPECT_LE(cost.idle, Time{500});
+}
+
+TEST_F(BulkWorkers, LetABadRecordDieNoSoonerThanItsPausesSay) {
+    begin(1000, kinds_[2]);
+    work([](std::int64_t offset) { return offset == 50; });
+    now_ = Time{14'900};
+    EXPECT_EQ(take(500).size(), 0u);
+    now_ = Time{15'000};
+    EXPECT_EQ(take(500), std::vector<std::int64_t>{50});
+    settle(Outcome::kRelease);
+    EXPECT_EQ(queue_.head().dead, 1);
+}
+
+TEST_F(QueueRules, RecordsThatAWorkerSinglesOutPauseAndThenComeWithOthers) {
+    begin(100, {.retry = Time{1000}});
+    take(100);
+    for (const std::int64_t offset : {7, 8, 50}) window_->settle(1, offset, offset + 1, Outcome::kRelease, now_);
+    settle(Outcome::kAccept);
+    EXPECT_EQ(take(100).size(), 0u);
+    now_ += Time{1000};
+    end_ += 2;
+    EXPECT_EQ(take(100), (std::vector<std::int64_t>{7, 8, 50, 100, 101}));
+}
+
+TEST_F(QueueRules, AFailedRecordGoesToTheIdleWorkerThatHasNotTriedItForLongest) {
+    begin(1, {});
+    idle_ = {1, 2, 3};
+    for (const std::uint64_t worker : {1u, 2u, 3u}) {
+        for (std::uint64_t earlier = 1; earlier < worker; ++earlier) EXPECT_EQ(take(1, earlier).size(), 0u);
+        EXPECT_EQ(take(1, worker).size(), 1u);
+        settle(worker == 2 ? Outcome::kLapse : Outcome::kRelease, worker);
+    }
+    EXPECT_EQ(take(1, 2).size() + take(1, 3).size(), 0u);
+    idle_ = {3};
+    EXPECT_EQ(take(1, 3).size(), 1u);
+}
+
+TEST_F(QueueRules, ThePauseOfABrokenWorkerHoldsForNoOther) {
+    begin(1, {});
+    for (const Window::Worker worker : {1u, 2u, 3u}) {
+        window_->pass_on({&worker, 1}, now_);
+        EXPECT_EQ(take(1, worker).size(), 1u);
+        window_->settle(worker, 0, 1, Outcome::kPassOn, now_, Time{60'000});
+        window_->pass_on({&worker, 1}, now_);
+        EXPECT_EQ(queue_.paused(), 1);
+    }
+    // This looks like an outage of all workers.
+    window_->pass_on(std::vector<Window::Worker>{1, 2, 3, 4}, now_);
+    EXPECT_EQ(queue_.paused(), 1);
+}
+
+TEST_F(QueueRules, TheEventsOfAPreludeComeInOrderAndBeforeAllOthers) {
+    first_ = kOffsetAfterPrelude - 600;
+    begin(kOffsetAfterPrelude + 300, {},
+          [](std::int64_t offset) { return offset < kOffsetAfterPrelude ? "" : std::to_string(offset); });
+    // A queue without order, or of version 0.7, may have parked many of them.
+    window_->configure({.retry = Time{1000}});
+    window_->set_limit(64 << 10, true);
+    while (!take(1).empty()) settle(Outcome::kRelease);
+    ASSERT_FALSE(queue_.parked().empty());
+    window_->configure({.is_ordered = true});
+    now_ += Time{1000};
+    for (std::int64_t offset = first_; offset < kOffsetAfterPrelude; ++offset) {
+        if (offset == first_ + 300) fail_over();
+        ASSERT_EQ(take(500), std::vector{offset});
+        ASSERT_EQ(take(500, 2).size(), 0u);
+        ASSERT_EQ(window_->unfinished_keys(end_).known_until, offset);
+        settle(Outcome::kAccept);
+    }
+    EXPECT_EQ(accept_all().size(), 300u);
 }
 
 TEST_F(QueueRules, ARecordThatCrashesAProcessTakesNoOtherWithIt) {

@@ -176,6 +176,80 @@ TEST_F(WorkerCalls, ReturnARecordWithoutCountingIt) {
     }
 }
 
+TEST_F(WorkerCalls, LeaveAFailedRecordToAWorkerThatWaits) {
+    begin();
+    QueueRequest broken;
+    broken.set_worker(1);
+    QueueRequest healthy;
+    healthy.set_worker(2);
+    healthy.set_wait_ms(60'000);
+    bool waits = true;
+    world_.spawn([&]() -> Task<void> {
+        while (waits) (void)co_await controller_call(to_call(healthy, QueueRequest::WAIT));
+    });
+    write({"a1"});
+    world_.run_for(5s);
+    ASSERT_THAT(take(broken), ElementsAre("a1#1"));
+    QueueRequest request = verdicts(kRelease);
+    request.mutable_items(0)->set_is_uncounted(true);
+    request.mutable_items(0)->set_pause_ms(600'000);
+    request.mutable_items(0)->set_passes_on(true);
+    ask(QueueRequest::SETTLE, request);
+    world_.run_for(5s);
+    EXPECT_THAT(take(broken), IsEmpty());
+    ASSERT_THAT(take(healthy), ElementsAre("a1#1"));
+    ask(QueueRequest::SETTLE, verdicts(kRelease));
+    ASSERT_THAT(take(broken), ElementsAre("a1#2"));
+    ask(QueueRequest::SETTLE, verdicts(kRelease));
+    waits = false;
+    world_.run_for(3s);
+    EXPECT_THAT(take(broken), ElementsAre("a1#3"));
+}
+
+TEST_F(WorkerCalls, GetOnlyTheTopicsThatAUserHasNamed) {
+    begin();
+    ASSERT_EQ(create(*client_, "other", 1).error_code, Code::kNone);
+    ASSERT_EQ(produce(*client_, "other", batch_of({"x1"})).error_code, Code::kNone);
+    const auto join = [&](const std::string& member, std::vector<std::string> topics, const char* group = "g") {
+        ShareGroupHeartbeatRequest request{.group_id = group, .member_id = member};
+        request.subscribed_topic_names = std::move(topics);
+        return call<ShareGroupHeartbeatResponse>(*client_, request);
+    };
+    const auto change = [&](GroupCall::Action action, const std::string& topic) {
+        GroupCall request;
+        rpc::Request call = group_call(action);
+        request.ParseFromString(call.body);
+        request.add_topics()->set_name(topic);
+        call.body = request.SerializeAsString();
+        const auto reply = call_controller(call);
+        return reply ? "" : reply.error().detail();
+    };
+    EXPECT_EQ(join("good", {"t"}).error_code, Code::kNone);
+    node_.crash();
+    stop();
+    start();
+    client_ = &connect();
+    for (const std::string topic : {"other", "missing"})
+        EXPECT_THAT(join("stray", {"t", topic}).error_message.value_or(""), HasSubstr(topic));
+    EXPECT_EQ(describe().member_count(), 1);
+    EXPECT_THAT(take(), IsEmpty());
+    for (const std::string topic : {"t", "other"}) EXPECT_EQ(join("one", {topic}, "own").error_code, Code::kNone);
+
+    // The member can stay while a topic comes and goes.
+    EXPECT_THAT(change(GroupCall::RESET, "t"), HasSubstr("has members"));
+    EXPECT_EQ(change(GroupCall::RESET, "other"), "");
+    world_.run_for(11s);
+    EXPECT_THAT(take(), ElementsAre("x1#1"));
+    EXPECT_THAT(change(GroupCall::REMOVE_TOPICS, "t"), HasSubstr("subscribes"));
+    EXPECT_THAT(change(GroupCall::REMOVE_TOPICS, "other"), HasSubstr("workers hold 1 record"));
+    ask(QueueRequest::SETTLE, verdicts(kRelease));
+    EXPECT_EQ(change(GroupCall::REMOVE_TOPICS, "other"), "");
+    EXPECT_THAT(take(), IsEmpty());
+    EXPECT_EQ(describe().topics_size(), 1);
+    world_.run_for(1min);
+    EXPECT_THAT(change(GroupCall::REMOVE_TOPICS, "t"), HasSubstr("needs a topic"));
+}
+
 TEST_F(WorkerCalls, AbandonOnlyTheTakeWhoseReplyWasLost) {
     begin({}, 8);
     write({"a1"}, 5);
