@@ -193,6 +193,29 @@ TEST_P(ClientConformance, AWorkerKeepsItsCountsInATable) {
     EXPECT_EQ(rows->size().value(), 1501U) << "only the binding stays beside the keys";
 }
 
+TEST_P(ClientConformance, AWorkersStepEndsAfterASlowEventOrAnInterrupt) {
+    write(4);
+    std::unique_ptr<StateWorker> worker;
+    int handled = 0;
+    const auto handle = [&](const Event&, KeyContext&) {
+        if (++handled == 4) throw std::runtime_error{"a bug"};
+        if (handled == 2)
+            worker->interrupt();
+        else
+            std::this_thread::sleep_for(11ms);
+        return ok();
+    };
+    const auto key = [](const Event& event) { return std::string{as_text(event.payload)}; };
+    worker =
+        client_->groups().join_with_state(group_, {.table = {"s", "counts"}, .key = key, .handle = handle}).value();
+    for (int before = 0; before < 3; before = handled) {
+        worker->process(1min).value();
+        ASSERT_LE(handled, before + 1);
+    }
+    EXPECT_THROW(while (worker->process(1min)) continue, std::runtime_error);
+    EXPECT_THAT(worker->process(0ms).error().detail(), HasSubstr("with the key '3'. To go on without it, run"));
+}
+
 TEST_P(ClientConformance, RegistersSchemasAndNamesThemInEvents) {
     SchemaRegistry& registry = client_->schemas();
     const std::string text = "syntax = \"proto3\"; message A { int32 n = 1; }";

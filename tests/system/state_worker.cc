@@ -12,6 +12,7 @@
 #include <mutex>
 #include <thread>
 
+#include "common/base/text.h"
 #include "common/telemetry/log.h"
 #include "millrace/client.h"
 
@@ -44,7 +45,9 @@ private:
 Result<void> advance(const Event& event, KeyContext& key) {
     const std::string text{as_text(event.payload)};
     const std::string before = key.state.value_or("0");
-    const long after = (std::stol(before) * 31 + std::stol(text.substr(key.name.size()))) % 1'000'003;
+    const auto number = parse_number<long>(std::string_view{text}.substr(text.find(' ') + 1));
+    if (!number) return Error{ErrorCode::kInvalidArgument, "an event has no number"};
+    const long after = (std::stol(before) * 31 + *number) % 1'000'003;
     key.state = after % 11 == 0 ? std::nullopt : std::optional{std::to_string(after)};
     return key.write(0, key.name, text + " " + before);
 }
