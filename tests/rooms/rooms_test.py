@@ -145,6 +145,8 @@ CALLS = [
         (
             "common/runtime/asio/",
             "server/os/clocks.cc",
+            # These run on the program's own loop.
+            "client/include/millrace/asio",
             # gRPC takes its deadlines as wall time.
             "common/rpc/grpc/",
         ),
