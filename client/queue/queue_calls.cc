@@ -23,6 +23,7 @@ constexpr std::chrono::seconds kQueueReplyLimit{15};
 constexpr std::chrono::milliseconds kSettlePause{50};
 constexpr std::chrono::seconds kReturnLimit{2};
 constexpr std::chrono::milliseconds kAnnouncedWaitMax = std::chrono::minutes{1};
+constexpr std::chrono::milliseconds kFirstShortWait{16};
 // Longer times would overflow the clock.
 constexpr std::chrono::milliseconds kQueueTimeMax = std::chrono::days{365};
 
@@ -215,6 +216,7 @@ private:
 
     QueueTake plan(int limit, std::chrono::milliseconds wait, std::span<const Settlement> settlements,
                    std::function<bool(bool locks)> is_wanted = {}) const {
+        const bool may_leave = is_wanted != nullptr;
         const auto goes_on = [&gate = client_.gate, interrupts = interrupts_, is_wanted = std::move(is_wanted),
                               before = interrupts_->noticed.load()](bool takes) -> Task<Result<bool>> {
             if (is_wanted && !is_wanted(takes)) co_return false;
@@ -223,7 +225,7 @@ private:
             if (count != before) interrupts->noticed = count;
             co_return count == before && !gate.closed();
         };
-        return {limit, std::clamp(wait, {}, kQueueTimeMax), settlements, goes_on, true, worker_};
+        return {limit, std::clamp(wait, {}, kQueueTimeMax), settlements, goes_on, true, worker_, may_leave};
     }
 
     ClientCore& client_;
@@ -239,14 +241,14 @@ private:
 Task<Result<QueueReply>> take_from_group(ClientCore& client, GroupName group, QueueTake take) {
     Clock& clock = client.runtime.clock;
     const MonotonicTime until = clock.now() + take.wait;
+    std::chrono::milliseconds longest = take.may_leave ? kFirstShortWait : kAnnouncedWaitMax;
     QueueReply taken;
     for (bool takes = true; takes || clock.now() < until;) {
         if (take.before) {
             MR_CO_TRY(const bool goes_on, co_await take.before(takes));
             if (!goes_on) co_return taken;
         }
-        const auto left =
-            std::clamp(std::chrono::ceil<std::chrono::milliseconds>(until - clock.now()), {}, kAnnouncedWaitMax);
+        const auto left = std::clamp(std::chrono::ceil<std::chrono::milliseconds>(until - clock.now()), {}, longest);
         QueueRequest request;
         request.set_worker(take.worker);
         request.set_wait_ms(static_cast<std::uint32_t>(left.count()));
@@ -260,6 +262,7 @@ Task<Result<QueueReply>> take_from_group(ClientCore& client, GroupName group, Qu
             continue;
         }
         MR_CO_TRY(const QueueReply waited, co_await call_queue(client, group, std::move(request)));
+        longest = std::min(4 * longest, kAnnouncedWaitMax);
         // The server has no room for another waiting call, so this one polls.
         if (!waited.trouble().empty()) co_await sleep_for(clock, std::min(left, proto::kQueueWaitMax));
         takes = waited.ready() > 0 || !waited.trouble().empty() || !taken.trouble().empty();

@@ -24,6 +24,9 @@ struct QueueTake {
     std::function<Task<Result<bool>>(bool takes)> before = nullptr;
     bool takes_runs = false;
     std::uint64_t worker = 0;  // the same in all takes of one worker; 0: unknown
+    // The caller may leave at any time. Its last wait stays at the server, and may get another worker's wake-up. So the
+    // waits begin short, and grow.
+    bool may_leave = false;
 };
 
 // The reply's frames are whole and checked. After an error, no delivery counts, if the server could learn of it.
