@@ -5,7 +5,7 @@
 
 #include "cli/commands.h"
 #include "cli/commands/backup_command.h"
-#include "cli/commands/migrate_commands.h"
+#include "cli/commands/recovery_commands.h"
 #include "cli/commands/secrets_command.h"
 #include "cli/commands/top_command.h"
 #include "cli/commands/user_command.h"

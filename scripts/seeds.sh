@@ -48,7 +48,7 @@ declare -A known=([log]=segmentstore/log/millrace_log_sim_test
     [bookies]=segmentstore/log/ledger/millrace_ledger_test
     [own-bookie]=segmentstore/log/bookie/millrace_bookie_sim_test
     [losses]=segmentstore/container/millrace_container_losses_test
-    [old-logs]=server/migrate/millrace_old_log_test
+    [old-logs]=server/recovery/millrace_old_log_test
     [past]=segmentstore/container/millrace_container_past_test
     [groups]=tests/endtoend/groups/millrace_sim_groups_test
     [bookmarks]=tests/endtoend/groups/millrace_sim_bookmarks_test

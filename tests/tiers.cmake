@@ -25,7 +25,7 @@ millrace_list(SECOND system.
 millrace_list(SECOND program.
   access audit bookie_conformance client_access client_failover container_merges container_shelves container_sim
   controller_segments controller_server controller_tables controller_topics damage elastic_topics export_container
-  inspect kafka_estate kafka_preludes ledger_records log_sim metadata migrate proto rpc_conformance runtime_asio
+  inspect kafka_estate kafka_preludes ledger_records log_sim metadata recovery proto rpc_conformance runtime_asio
   schema_fuzz table_segments telemetry tls topic_sessions)
 # Cheaper tests of the same features stay in the first tier.
 millrace_list(SECOND system.

@@ -13,8 +13,8 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/commands.h"
-#include "cli/commands/migrate_commands.h"
 #include "cli/commands/reader_lock.h"
+#include "cli/commands/recovery_commands.h"
 #include "cli/render/admin_table.h"
 #include "cli/render/text_table.h"
 #include "cli/settings_options.h"

@@ -16,9 +16,9 @@
 #include "common/base/text.h"
 #include "segmentstore/storage/open/open_storage.h"
 #include "server/frontend/json_text.h"
-#include "server/migrate/backup.h"
 #include "server/node/cluster_operator.h"
 #include "server/os/secret_files.h"
+#include "server/recovery/backup.h"
 
 namespace millrace::cli {
 namespace {
@@ -29,10 +29,10 @@ constexpr std::chrono::hours kFlushLimit{1};
 struct BackupArguments {
     std::string storage;
     std::string directory;
-    migrate::BackupRequest request;
+    recovery::BackupRequest request;
 };
 
-nlohmann::ordered_json backup_as_json(const migrate::Manifest& backup) {
+nlohmann::ordered_json backup_as_json(const recovery::Manifest& backup) {
     return {{"number", backup.number},
             {"time_ms", backup.metadata.taken_ms},
             {"objects", backup.objects.size()},
@@ -41,9 +41,9 @@ nlohmann::ordered_json backup_as_json(const migrate::Manifest& backup) {
 
 std::string size_text(std::uint64_t bytes) { return rounded_size(static_cast<double>(bytes)); }
 
-Task<Result<migrate::BackupResult>> take_backup(Runtime runtime, client::ControllerClient& controllers,
-                                                const CommandLine& line, std::string place,
-                                                migrate::BackupRequest request) {
+Task<Result<recovery::BackupResult>> take_backup(Runtime runtime, client::ControllerClient& controllers,
+                                                 const CommandLine& line, std::string place,
+                                                 recovery::BackupRequest request) {
     MonotonicTime quiet_until;
     server::ClusterOperator remote{
         runtime.clock,
@@ -59,7 +59,7 @@ Task<Result<migrate::BackupResult>> take_backup(Runtime runtime, client::Control
     };
     request.progress = progress_printer(runtime, line);
     MR_CO_TRY(const auto source, co_await storage::open_storage(runtime, std::move(place)));
-    co_return co_await migrate::back_up(runtime, *source, std::move(request));
+    co_return co_await recovery::back_up(runtime, *source, std::move(request));
 }
 
 int run_backup(const CommandLine& line, const BackupArguments& arguments) {
@@ -68,7 +68,7 @@ int run_backup(const CommandLine& line, const BackupArguments& arguments) {
     if (place.empty()) return fail_usage(line, {ErrorCode::kInvalidArgument, "--storage or --data-dir is required"});
     if (const auto apart = check_outside(arguments.request.backups, place); !apart) return fail(line, apart.error());
     server::secrets::close_new_files_to_others();
-    Result<migrate::BackupResult> result = Error{ErrorCode::kCancelled, "interrupted"};
+    Result<recovery::BackupResult> result = Error{ErrorCode::kCancelled, "interrupted"};
     const auto begun =
         with_controllers(line, [&](Runtime runtime, client::ControllerClient& controllers) -> Task<void> {
             result = co_await take_backup(runtime, controllers, line, place, arguments.request);
@@ -110,7 +110,7 @@ Result<void> check_outside(const std::string& place, const std::string& outer) {
     return Error{ErrorCode::kInvalidArgument, "'" + place + "' lies inside '" + outer + "'. Name a place outside it"};
 }
 
-migrate::CopyProgress progress_printer(Runtime runtime, const CommandLine& line) {
+recovery::CopyProgress progress_printer(Runtime runtime, const CommandLine& line) {
     return [&line, &clock = runtime.clock, due = runtime.clock.now()](std::size_t done, std::size_t objects) mutable {
         if (clock.now() < due) return;
         due = clock.now() + kProgressEvery;
@@ -118,7 +118,7 @@ migrate::CopyProgress progress_printer(Runtime runtime, const CommandLine& line)
     };
 }
 
-void print_backup(const CommandLine& line, const migrate::Manifest& backup, const std::string& state) {
+void print_backup(const CommandLine& line, const recovery::Manifest& backup, const std::string& state) {
     print_line(line, line.json()
                          ? server::json_text(backup_as_json(backup), 2)
                          : "backup " + std::to_string(backup.number) + " " + state + ": " + size_text(backup.bytes()) +
@@ -126,13 +126,13 @@ void print_backup(const CommandLine& line, const migrate::Manifest& backup, cons
 }
 
 Task<Result<void>> print_backups(Runtime runtime, const CommandLine& line, std::string place) {
-    MR_CO_TRY(const auto backups, co_await migrate::open_backups(runtime, std::move(place)));
-    MR_CO_TRY(const std::vector<std::uint64_t> numbers, co_await migrate::list_manifests(*backups));
+    MR_CO_TRY(const auto backups, co_await recovery::open_backups(runtime, std::move(place)));
+    MR_CO_TRY(const std::vector<std::uint64_t> numbers, co_await recovery::list_manifests(*backups));
     auto json = nlohmann::ordered_json::array();
     std::vector<std::vector<std::string>> rows{{"NUMBER", "TIME", "OBJECTS", "SIZE"}};
     Result<void> all_read = ok();
     for (const std::uint64_t number : numbers) {
-        const Result<migrate::Manifest> backup = co_await migrate::load_manifest(*backups, number);
+        const Result<recovery::Manifest> backup = co_await recovery::load_manifest(*backups, number);
         if (!backup) {
             all_read = backup.error();
             continue;

@@ -29,7 +29,7 @@ std::string end_position(const controller::backup::RecoveredStream& stream) {
     return text;
 }
 
-std::string closing_text(const migrate::RecoveryReport& report) {
+std::string closing_text(const recovery::RecoveryReport& report) {
     const std::string metadata =
         "Unfinished transactions are lost, and so are new streams and other changes after the saved metadata that no "
         "line above names.\nIf a program or a Flink job has saved a position beyond the END of its stream, move it "
@@ -50,9 +50,9 @@ std::string closing_text(const migrate::RecoveryReport& report) {
 
 }  // namespace
 
-std::string report_as_text(const migrate::RecoveryReport& report) {
+std::string report_as_text(const recovery::RecoveryReport& report) {
     std::vector<std::vector<std::string>> containers{{"CONTAINER", "COMPLETE UNTIL", "SEGMENTS", "KNOWN LOST BYTES"}};
-    for (const migrate::RecoveryReport::Container& one : report.containers) {
+    for (const recovery::RecoveryReport::Container& one : report.containers) {
         containers.push_back(
             {std::to_string(containers.size() - 1),
              one.snapshot.empty() && one.complete_ms == 0 ? "never tiered" : complete_text(one.complete_ms),
@@ -72,10 +72,10 @@ std::string report_as_text(const migrate::RecoveryReport& report) {
     return report.stored_as.empty() ? text : text + "\nThe storage keeps this report as " + report.stored_as + ".";
 }
 
-std::string report_as_json(const migrate::RecoveryReport& report) {
+std::string report_as_json(const recovery::RecoveryReport& report) {
     using Json = nlohmann::ordered_json;
     Json containers = Json::array();
-    for (const migrate::RecoveryReport::Container& one : report.containers) {
+    for (const recovery::RecoveryReport::Container& one : report.containers) {
         containers.push_back({{"container", containers.size()},
                               {"snapshot", one.snapshot},
                               {"complete_until", complete_text(one.complete_ms)},

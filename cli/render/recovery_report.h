@@ -5,11 +5,11 @@
 
 #include <string>
 
-#include "server/migrate/recover.h"
+#include "server/recovery/recover.h"
 
 namespace millrace::cli {
 
-std::string report_as_text(const migrate::RecoveryReport& report);
-std::string report_as_json(const migrate::RecoveryReport& report);
+std::string report_as_text(const recovery::RecoveryReport& report);
+std::string report_as_json(const recovery::RecoveryReport& report);
 
 }  // namespace millrace::cli

@@ -17,10 +17,10 @@
 #include "segmentstore/store/load_reporter.h"
 #include "segmentstore/store/segment_store.h"
 #include "segmentstore/store/store_format.h"
-#include "server/migrate/copy_keeper.h"
 #include "server/node/identity.h"
 #include "server/os/storage_lock.h"
 #include "server/process/server_process.h"
+#include "server/recovery/copy_keeper.h"
 #include "server/standalone/restore_watch.h"
 
 namespace millrace::server {
@@ -68,7 +68,7 @@ private:
     std::optional<storage::StorageHistory> history_;  // empty if no copy of the directory can reach the storage
     RestoreWatch restore_{runtime_, settings_.data_dir->text};
     std::unique_ptr<segmentstore::SegmentStore> store_;
-    std::optional<migrate::CopyKeeper> copy_keeper_;
+    std::optional<recovery::CopyKeeper> copy_keeper_;
     cluster::ChoreRunner chores_{runtime_, [this](cluster::Chore chore) { return begin_chore(chore); }};
     std::unique_ptr<controller::Controller> controller_;
     std::optional<segmentstore::LoadReporter> load_reporter_;
@@ -163,9 +163,9 @@ Task<Result<void>> StandaloneServer::save_metadata() {
     if (copy_keeper_) co_return co_await copy_keeper_->save_now();
     MR_CO_TRY(const auto storage,
               co_await storage::open_storage(runtime_, "file:" + settings_.data_dir->text + "/storage"));
-    migrate::LastCopy last{.changes = controller::store::ChangeFeed::none(), .must_store = true};
-    MR_CO_TRY_VOID(co_await migrate::save_server_metadata(runtime_, *metadata_, *storage,
-                                                          static_cast<std::uint32_t>(*settings_.containers), &last));
+    recovery::LastCopy last{.changes = controller::store::ChangeFeed::none(), .must_store = true};
+    MR_CO_TRY_VOID(co_await recovery::save_server_metadata(runtime_, *metadata_, *storage,
+                                                           static_cast<std::uint32_t>(*settings_.containers), &last));
     co_return ok();
 }
 

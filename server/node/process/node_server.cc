@@ -19,7 +19,6 @@
 #include "segmentstore/storage/history/storage_history.h"
 #include "segmentstore/storage/open/open_storage.h"
 #include "server/frontend/version.h"
-#include "server/migrate/copy_keeper.h"
 #include "server/node/cluster_node.h"
 #include "server/node/disk_guard.h"
 #include "server/node/headroom.h"
@@ -33,6 +32,7 @@
 #include "server/os/files.h"
 #include "server/os/storage_lock.h"
 #include "server/process/server_process.h"
+#include "server/recovery/copy_keeper.h"
 #include "server/security/agreement.h"
 
 namespace millrace::server {
@@ -136,7 +136,7 @@ private:
     std::optional<storage::StorageHistory> history_;
     std::string awaits_storage_;  // why the start waits
     std::optional<ClusterNode> node_;
-    std::optional<migrate::CopyKeeper> copy_keeper_;
+    std::optional<recovery::CopyKeeper> copy_keeper_;
     std::optional<controller::ClusterChanges> group_changes_;
     NodeProcessMetrics metrics_;
     bool ending_ = false;

@@ -20,7 +20,7 @@ millrace_test(sim_bookies SOURCES bookies_test.cc full_disks_test.cc lost_disks_
 millrace_test(sim_transactions SOURCES transaction_seeds_test.cc transaction_test.cc
   USES sim_cluster sim telemetry LABELS sim SANITIZER none)
 millrace_test(sim_timelines SOURCES ownership_test.cc recoveries_test.cc timelines_test.cc
-  USES sim_cluster sim migrate storage_history telemetry LABELS sim second SANITIZER none)
+  USES sim_cluster sim recovery storage_history telemetry LABELS sim second SANITIZER none)
 millrace_test(sim_controllers SOURCES controllers_test.cc late_creation_test.cc
   USES sim_cluster sim telemetry LABELS sim SANITIZER none)
 millrace_test(sim_tables SOURCES table_test.cc USES sim_cluster sim telemetry LABELS sim SANITIZER none SECOND *Mutants.*)

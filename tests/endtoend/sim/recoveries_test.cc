@@ -12,9 +12,9 @@
 #include "client/streams/stream_admin.h"
 #include "client/writer/writer_core.h"
 #include "segmentstore/storage/history/history_folder.h"
-#include "server/migrate/metadata_copies.h"
-#include "server/migrate/recover.h"
 #include "server/node/unfinished_cluster.h"
+#include "server/recovery/metadata_copies.h"
+#include "server/recovery/recover.h"
 #include "tests/endtoend/sim/sim_documents.h"
 #include "tests/endtoend/sim/sim_nodes.h"
 #include "tests/sim/seeded_test.h"
@@ -116,8 +116,8 @@ private:
             std::optional<Result<void>> result;
             world_.spawn_on(tool_, [&]() -> Task<void> {
                 const Runtime runtime = tool_.runtime();
-                result = co_await migrate::recover_cluster(runtime, session.get(), request_,
-                                                           old_.open_storage(runtime.clock, *is_dead, changes_));
+                result = co_await recovery::recover_cluster(runtime, session.get(), request_,
+                                                            old_.open_storage(runtime.clock, *is_dead, changes_));
             });
             if (!world_.run_until([&] { return result.has_value(); },
                                   std::min<std::chrono::nanoseconds>(death - world_.now(), 1h))) {
@@ -136,7 +136,7 @@ private:
         const bool is_dead = false;
         std::uint64_t changes = 0;
         const auto storage = old_.open_storage(runtime_.clock, is_dead, changes);
-        MR_CHECK(world_.run([&] { return migrate::save_metadata(runtime_, old_.zookeeper(), *storage); }).ok());
+        MR_CHECK(world_.run([&] { return recovery::save_metadata(runtime_, old_.zookeeper(), *storage); }).ok());
     }
 
     void mount_old_disks() {
@@ -254,8 +254,8 @@ private:
     const StreamName stream_{"s", "t"};
     SimNodes old_{world_, cluster_options()};
     metadata::SimulatedEnsemble ensemble_{world_.executor(), world_.clock(), world_.fork_seed()};  // of the new cluster
-    migrate::RecoverRequest request_{.cluster = {},
-                                     .report = [](const migrate::RecoveryReport&) { return std::string{"a report"}; }};
+    recovery::RecoverRequest request_{
+        .cluster = {}, .report = [](const recovery::RecoveryReport&) { return std::string{"a report"}; }};
     std::uint64_t changes_ = 0;  // by the command
     SimNodes::Image image_;
     std::optional<SimNodes> new_;

@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Backs up the long-term storage of a running server or cluster (docs/operate/backup.md). Thread rule: one executor.
+// Lifetime: the storage outlives the call.
+#pragma once
+
+#include "server/recovery/backup_manifest.h"
+
+namespace millrace::recovery {
+
+struct BackupRequest {
+    std::string backups;   // the place
+    std::size_t keep = 0;  // removes all but this many backups; 0 keeps all
+    std::function<Task<Result<void>>()> flush;
+    CopyProgress progress;
+};
+
+struct BackupResult {
+    Manifest manifest;
+    std::uint64_t copied_bytes = 0;
+    std::size_t removed_backups = 0;
+};
+
+// Only reads `source`. A call that fails or is killed leaves the earlier backups intact, and the next one uses its
+// objects. Errors: kFailedPrecondition, kCorrupt (the source is damaged), kInUse, those of the flush and the storages.
+Task<Result<BackupResult>> back_up(Runtime runtime, storage::LongTermStorage& source, BackupRequest request);
+
+}  // namespace millrace::recovery
