@@ -1,41 +1,41 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # cli: the one executable. It parses arguments, calls the client or the server, and prints.
-# Only this folder and commands/ include CLI11. Code that runs once per event or byte stays in the other folders.
+# Only this folder, apply/ and commands/ include CLI11. Code that runs once per event or byte stays in the other folders.
 add_subdirectory(mirror)
 # It is static, because each shared library slows the start of every command.
 find_library(MILLRACE_YAML libyaml.a REQUIRED)
 millrace_library(cli
-  SOURCES bench/bench.cc bench/bench_end_to_end.cc bench/bench_latency.cc bench/bench_limits.cc
+  SOURCES apply/apply.cc apply/apply_plan.cc apply/apply_schemas.cc apply/export.cc apply/scope_file.cc
+    apply/yaml_text.cc bench/bench.cc bench/bench_end_to_end.cc bench/bench_latency.cc bench/bench_limits.cc
     bench/bench_null_server.cc bench/bench_read.cc bench/bench_write.cc bench/click_events.cc bench/histogram.cc
     bench/null_controller.cc bench/null_server.cc client_login.cc client_profile.cc command.cc command_tree.cc
-    commands.cc commands/admin.cc commands/apply.cc commands/apply_plan.cc commands/apply_schemas.cc
-    commands/backup_command.cc commands/bench.cc commands/bookmark.cc commands/cluster_command.cc
-    commands/completion_command.cc commands/confirmation.cc commands/export.cc commands/flink_command.cc
+    commands.cc commands/admin.cc commands/backup_command.cc commands/bench.cc commands/bookmark.cc
+    commands/cluster_command.cc commands/completion_command.cc commands/confirmation.cc commands/flink_command.cc
     commands/group.cc commands/group_skip.cc commands/kafka_group.cc commands/listing.cc commands/metrics_command.cc
     commands/mirror_command.cc commands/mirror_kafka.cc commands/name_completion.cc commands/previews.cc
     commands/read.cc commands/reader_lock.cc commands/recovery_commands.cc commands/schema.cc commands/scope.cc
-    commands/scope_contents.cc commands/scope_file.cc commands/secrets_command.cc commands/servers.cc
-    commands/settings_command.cc commands/stream.cc commands/stream_epochs.cc commands/stream_heatmap.cc
-    commands/stream_keys.cc commands/stream_policy.cc commands/stream_scale.cc commands/stream_topic.cc
-    commands/stream_truncate.cc commands/table.cc commands/top_command.cc commands/transaction.cc
-    commands/user_command.cc commands/user_command_io.cc commands/version_command.cc commands/wire_check.cc
-    commands/work.cc commands/write.cc commands/yaml_text.cc completion.cc controller_call.cc flink/flink_rest.cc
-    flink/follower.cc help_format.cc input/arguments.cc input/json_record.cc input/key_rule.cc input/length_reader.cc
-    input/line_reader.cc input/row_reader.cc input/secret_file.cc input/stored_key.cc input/stream_place.cc
-    input/table_input.cc input/table_rows.cc input/table_text.cc input/wire_capture.cc input/wire_stream.cc
-    reference_page.cc registry_call.cc render/admin_table.cc render/cluster_status.cc render/decoded_events.cc
-    render/epoch_picture.cc render/event_printer.cc render/group_description.cc render/heatmap_svg.cc
-    render/heatmap_text.cc render/heatmap_view.cc render/kafka_group_description.cc render/recovery_report.cc
-    render/saved_file.cc render/table_entries.cc render/text_table.cc render/top_view.cc render/write_progress.cc run.cc
-    settings_options.cc terminal.cc transfer/acknowledgements.cc transfer/atomic_write.cc transfer/group_read.cc
-    transfer/key_events.cc transfer/last_events.cc transfer/outage.cc transfer/program_output.cc transfer/queue_watch.cc
-    transfer/queue_work.cc transfer/stream_read.cc transfer/stream_write.cc transfer/write_run.cc
+    commands/scope_contents.cc commands/secrets_command.cc commands/servers.cc commands/settings_command.cc
+    commands/stream.cc commands/stream_epochs.cc commands/stream_heatmap.cc commands/stream_keys.cc
+    commands/stream_policy.cc commands/stream_scale.cc commands/stream_topic.cc commands/stream_truncate.cc
+    commands/table.cc commands/top_command.cc commands/transaction.cc commands/user_command.cc
+    commands/user_command_io.cc commands/version_command.cc commands/wire_check.cc commands/work.cc commands/write.cc
+    completion.cc controller_call.cc flink/flink_rest.cc flink/follower.cc help_format.cc input/arguments.cc
+    input/json_record.cc input/key_rule.cc input/length_reader.cc input/line_reader.cc input/row_reader.cc
+    input/secret_file.cc input/stored_key.cc input/stream_place.cc input/table_input.cc input/table_rows.cc
+    input/table_text.cc input/wire_capture.cc input/wire_stream.cc reference_page.cc registry_call.cc
+    render/admin_table.cc render/cluster_status.cc render/decoded_events.cc render/epoch_picture.cc
+    render/event_printer.cc render/group_description.cc render/heatmap_svg.cc render/heatmap_text.cc
+    render/heatmap_view.cc render/kafka_group_description.cc render/recovery_report.cc render/saved_file.cc
+    render/table_entries.cc render/text_table.cc render/top_view.cc render/write_progress.cc run.cc settings_options.cc
+    terminal.cc transfer/acknowledgements.cc transfer/atomic_write.cc transfer/group_read.cc transfer/key_events.cc
+    transfer/last_events.cc transfer/outage.cc transfer/program_output.cc transfer/queue_watch.cc transfer/queue_work.cc
+    transfer/stream_read.cc transfer/stream_write.cc transfer/write_run.cc
   USES access auth base bookie client cluster config controller events frontend http http_client inspect kafka_groups keyvalue_rocksdb limits load log
     recovery mirror mirror_kafka mirror_registry model node node_process os process proto rest rpc rpc_grpc runtime runtime_asio schema security settings store
     standalone state storage_s3 tables telemetry tiering tls transport wire
   LIBRARIES CLI11::CLI11 nlohmann_json::nlohmann_json ${MILLRACE_RE2} ${MILLRACE_YAML}
-  UNOPTIMIZED commands/ command_tree.cc completion.cc help_format.cc reference_page.cc run.cc settings_options.cc
+  UNOPTIMIZED apply/ commands/ command_tree.cc completion.cc help_format.cc reference_page.cc run.cc settings_options.cc
   # These handle passwords.
   EXCEPT commands/flink_command.cc commands/mirror_ commands/secrets_command.cc commands/user_command)
 # A new commit recompiles only one small file.

@@ -54,7 +54,7 @@ OUTSIDE = [
     (r"<(grpc|grpcpp)/", ("common/rpc/grpc/",)),
     (r"<spdlog/", ("common/telemetry/",)),
     (r"<CLI/", ("cli/",)),
-    (r"<yaml\.h", ("cli/commands/yaml_text.cc",)),
+    (r"<yaml\.h", ("cli/apply/yaml_text.cc",)),
     (r"<curl/", ("common/http/client/",)),
     (r"<pugixml", ("segmentstore/storage/s3/",)),
     (

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/commands/apply_plan.h"
+#include "cli/apply/apply_plan.h"
 
 #include <algorithm>
 #include <map>
 
 #include <nlohmann/json.hpp>
 
-#include "cli/commands/export.h"
+#include "cli/apply/export.h"
 #include "cli/commands/group_positions.h"
 #include "cli/commands/kafka_group.h"
 #include "cli/commands/previews.h"

@@ -5,8 +5,8 @@
 #include <CLI/CLI.hpp>
 #include <nlohmann/json.hpp>
 
+#include "cli/apply/apply_plan.h"
 #include "cli/commands.h"
-#include "cli/commands/apply_plan.h"
 #include "cli/terminal.h"
 #include "common/base/text.h"
 #include "server/frontend/json_text.h"

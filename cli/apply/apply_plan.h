@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
+#include "cli/apply/scope_file.h"
 #include "cli/commands/confirmation.h"
-#include "cli/commands/scope_file.h"
 
 namespace millrace::cli {
 

@@ -6,7 +6,7 @@
 
 #include <nlohmann/json_fwd.hpp>
 
-#include "cli/commands/scope_file.h"
+#include "cli/apply/scope_file.h"
 
 namespace millrace::cli {
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // millrace export
-#include "cli/commands/export.h"
+#include "cli/apply/export.h"
 
 #include <algorithm>
 #include <set>
@@ -9,11 +9,11 @@
 #include <CLI/CLI.hpp>
 #include <nlohmann/json.hpp>
 
+#include "cli/apply/yaml_text.h"
 #include "cli/commands.h"
 #include "cli/commands/kafka_group.h"
 #include "cli/commands/scope_contents.h"
 #include "cli/commands/stream_policy.h"
-#include "cli/commands/yaml_text.h"
 #include "cli/registry_call.h"
 #include "common/schema/registry_terms.h"
 #include "segmentstore/groups/group_settings.h"

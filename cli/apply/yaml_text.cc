@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/commands/yaml_text.h"
+#include "cli/apply/yaml_text.h"
 
 #include <yaml.h>
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // A key has the name of an option of the object's `create` command, and CLI11 parses it as that option.
-#include "cli/commands/scope_file.h"
+#include "cli/apply/scope_file.h"
 
 #include <algorithm>
 #include <array>
@@ -10,11 +10,11 @@
 
 #include <CLI/CLI.hpp>
 
+#include "cli/apply/yaml_text.h"
 #include "cli/command_tree.h"
 #include "cli/commands/kafka_group.h"
 #include "cli/commands/stream_policy.h"
 #include "cli/commands/stream_scale.h"
-#include "cli/commands/yaml_text.h"
 #include "cli/registry_call.h"
 #include "common/base/text.h"
 #include "common/base/text_file.h"

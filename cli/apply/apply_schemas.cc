@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <map>
 
-#include "cli/commands/apply_plan.h"
+#include "cli/apply/apply_plan.h"
 #include "cli/registry_call.h"
 #include "common/schema/registry_terms.h"
 
