@@ -12,8 +12,8 @@
 #include "client/streams/stream_admin.h"
 #include "client/testing/fake_controllers.h"
 #include "client/writer/writer_core.h"
+#include "common/sim/world.h"
 #include "tests/sim/seeded_test.h"
-#include "tests/sim/world.h"
 
 namespace millrace::client::testing {
 namespace {

@@ -7,4 +7,4 @@
 #include <gtest/gtest.h>
 
 #include "cmake/pch.h"
-#include "tests/sim/world.h"
+#include "common/sim/world.h"

@@ -15,6 +15,7 @@ if(NOT MILLRACE_CLIENT_ONLY)
   add_subdirectory(keyvalue)
   add_subdirectory(limits)
   add_subdirectory(schema)
+  add_subdirectory(sim)
 endif()
 # Only the events of HTTP pass through these rooms.
 set(MILLRACE_OPTIMIZE size)

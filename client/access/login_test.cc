@@ -5,8 +5,8 @@
 
 #include "client/access/loopback.h"
 #include "client/control/controllers.h"
+#include "common/sim/world.h"
 #include "proto/controller/controller.pb.h"
-#include "tests/sim/world.h"
 
 namespace millrace::client {
 namespace {

@@ -6,11 +6,11 @@
 #include <gtest/gtest.h>
 
 #include "client/table/calls.h"
+#include "common/sim/world.h"
 #include "proto/controller/controller.pb.h"
 #include "proto/controller/identities.h"
 #include "proto/controller/methods.h"
 #include "proto/controller/refusal_reason.h"
-#include "tests/sim/world.h"
 
 namespace millrace::client {
 namespace {

@@ -11,8 +11,8 @@
 #include "client/streams/stream_admin.h"
 #include "client/testing/fake_cluster.h"
 #include "common/model/routing_hash.h"
+#include "common/sim/world.h"
 #include "tests/sim/seeded_test.h"
-#include "tests/sim/world.h"
 
 namespace millrace::client::testing {
 namespace {

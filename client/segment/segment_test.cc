@@ -5,7 +5,7 @@
 
 #include "client/segment/request_connection.h"
 #include "client/segment/retry.h"
-#include "tests/sim/world.h"
+#include "common/sim/world.h"
 
 namespace millrace::client {
 namespace {

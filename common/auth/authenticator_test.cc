@@ -10,8 +10,8 @@
 #include "common/auth/auth_service.h"
 #include "common/auth/crypto.h"
 #include "common/auth/password_checker.h"
+#include "common/sim/world.h"
 #include "common/telemetry/log.h"
-#include "tests/sim/world.h"
 
 namespace millrace::auth {
 namespace {

@@ -4,7 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "common/metadata/testing/simulated_ensemble.h"
-#include "tests/sim/world.h"
+#include "common/sim/world.h"
 
 namespace millrace::metadata {
 namespace {

@@ -24,7 +24,7 @@ public:
     virtual void error_line(std::string_view line) = 0;
 };
 
-// tests/sim sets this during each step of a simulation. It is null at all other times.
+// common/sim sets this during each step of a simulation. It is null at all other times.
 inline constinit thread_local SimulationHook* simulation_hook = nullptr;
 
 }  // namespace millrace

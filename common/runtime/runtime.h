@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The interfaces to the outside world, which an object receives at construction. runtime/asio implements them on a real
-// machine, tests/sim in a simulation. They must outlive every holder of this struct.
+// machine, common/sim in a simulation. They must outlive every holder of this struct.
 #pragma once
 
 #include "common/runtime/blocking_pool.h"

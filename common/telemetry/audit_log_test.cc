@@ -11,7 +11,7 @@
 
 #include "common/base/crc32c.h"
 #include "common/base/text.h"
-#include "tests/sim/world.h"
+#include "common/sim/world.h"
 
 namespace millrace::audit {
 namespace {

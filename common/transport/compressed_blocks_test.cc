@@ -6,8 +6,8 @@
 #include <string>
 #include <vector>
 
+#include "common/sim/world.h"
 #include "tests/sim/seeded_test.h"
-#include "tests/sim/world.h"
 
 namespace millrace::transport {
 namespace {

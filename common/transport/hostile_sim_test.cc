@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "common/sim/world.h"
 #include "common/transport/connection.h"
 #include "common/transport/hello.h"
 #include "common/transport/testing/fake_stream.h"
@@ -16,7 +17,6 @@
 #include "common/wire/messages.h"
 #include "tests/sim/scoped_mutant.h"
 #include "tests/sim/seeded_test.h"
-#include "tests/sim/world.h"
 
 namespace millrace::transport {
 namespace {

@@ -9,8 +9,8 @@
 #include <algorithm>
 #include <array>
 
+#include "common/sim/world.h"
 #include "tests/sim/seeded_test.h"
-#include "tests/sim/world.h"
 
 namespace millrace::controller::retention {
 namespace {

@@ -5,8 +5,8 @@
 
 #include <gtest/gtest.h>
 
+#include "common/sim/world.h"
 #include "controller/testing/scripted_store.h"
-#include "tests/sim/world.h"
 
 namespace millrace::controller::segments {
 namespace {

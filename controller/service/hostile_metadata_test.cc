@@ -9,10 +9,10 @@
 #include <string>
 
 #include "common/metadata/testing/simulated_ensemble.h"
+#include "common/sim/world.h"
 #include "controller/segments/testing/fake_segments.h"
 #include "controller/service/service.h"
 #include "tests/sim/seeded_test.h"
-#include "tests/sim/world.h"
 
 namespace millrace::controller {
 namespace {

@@ -8,8 +8,8 @@
 #include <set>
 
 #include "common/metadata/testing/memory_metadata_store.h"
+#include "common/sim/world.h"
 #include "controller/store/paths.h"
-#include "tests/sim/world.h"
 
 namespace millrace::controller::store {
 namespace {

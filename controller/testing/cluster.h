@@ -12,12 +12,12 @@
 #include <string>
 
 #include "common/metadata/testing/memory_metadata_store.h"
+#include "common/sim/world.h"
 #include "controller/retention/retention.h"
 #include "controller/segments/testing/fake_segments.h"
 #include "controller/service/service.h"
 #include "controller/store/paths.h"
 #include "controller/store/records.h"
-#include "tests/sim/world.h"
 
 namespace millrace::controller {
 

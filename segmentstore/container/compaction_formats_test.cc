@@ -5,13 +5,13 @@
 
 #include "common/base/crc32c.h"
 #include "common/runtime/random.h"
+#include "common/sim/world.h"
 #include "segmentstore/container/testing/fake_storage.h"
 #include "segmentstore/state/index_page.h"
 #include "segmentstore/state/past_peaks.h"
 #include "segmentstore/state/snapshot.h"
 #include "segmentstore/tiering/body_object.h"
 #include "segmentstore/tiering/past_reader.h"
-#include "tests/sim/world.h"
 
 namespace millrace::tiering {
 namespace {

@@ -6,8 +6,8 @@
 #include <string>
 
 #include "common/base/crc32c.h"
+#include "common/sim/world.h"
 #include "segmentstore/container/testing/fake_storage.h"
-#include "tests/sim/world.h"
 
 namespace millrace::container {
 namespace {

@@ -5,9 +5,9 @@
 
 #include "common/model/store_attributes.h"
 #include "common/runtime/random.h"
+#include "common/sim/node_clock.h"
 #include "segmentstore/container/testing/container_fixture.h"
 #include "segmentstore/container/testing/fake_storage.h"
-#include "tests/sim/node_clock.h"
 #include "tests/sim/scoped_mutant.h"
 #include "tests/sim/seeded_test.h"
 

@@ -6,11 +6,11 @@
 #include <algorithm>
 
 #include "common/runtime/random.h"
+#include "common/sim/world.h"
 #include "segmentstore/container/testing/topic_frames.h"
 #include "segmentstore/state/topic_change.h"
 #include "segmentstore/state/topic_snapshot.h"
 #include "tests/sim/scoped_mutant.h"
-#include "tests/sim/world.h"
 
 namespace millrace::container {
 namespace {

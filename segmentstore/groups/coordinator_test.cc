@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "segmentstore/groups/coordinator.h"
 
+#include "common/sim/probes.h"
 #include "segmentstore/container/testing/container_fixture.h"
 #include "segmentstore/container/testing/fake_storage.h"
-#include "tests/sim/probes.h"
 #include "tests/sim/scoped_mutant.h"
 
 namespace millrace::kafka::groups {

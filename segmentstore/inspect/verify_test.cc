@@ -6,10 +6,10 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "common/sim/world.h"
 #include "segmentstore/log/journal/journal.h"
 #include "segmentstore/store/store_format.h"
 #include "segmentstore/tiering/object_format.h"
-#include "tests/sim/world.h"
 
 namespace millrace::inspect {
 namespace {

@@ -8,12 +8,12 @@
 #include <optional>
 
 #include "common/runtime/asio/asio_runtime.h"
+#include "common/sim/world.h"
 #include "segmentstore/port/data_port.h"
 #include "segmentstore/port/testing/store_fixture.h"
 #include "segmentstore/store/segment_store.h"
 #include "segmentstore/store/store_format.h"
 #include "tests/sim/sim_loops.h"
-#include "tests/sim/world.h"
 
 namespace millrace::segmentstore {
 namespace {

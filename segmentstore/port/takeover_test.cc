@@ -7,13 +7,13 @@
 #include <optional>
 
 #include "common/model/segment_name.h"
+#include "common/sim/world.h"
 #include "segmentstore/log/testing/shared_log.h"
 #include "segmentstore/port/data_port.h"
 #include "segmentstore/port/testing/store_fixture.h"
 #include "segmentstore/storage/testing/shared_storage.h"
 #include "segmentstore/store/segment_store.h"
 #include "tests/sim/sim_loops.h"
-#include "tests/sim/world.h"
 
 namespace millrace::segmentstore {
 namespace {

@@ -5,6 +5,7 @@
 
 #include <map>
 
+#include "common/sim/world.h"
 #include "segmentstore/container/admission.h"
 #include "segmentstore/container/testing/fake_log.h"
 #include "segmentstore/store/backlog_trend.h"
@@ -12,7 +13,6 @@
 #include "segmentstore/store/far_logs.h"
 #include "segmentstore/store/placement.h"
 #include "tests/sim/scoped_mutant.h"
-#include "tests/sim/world.h"
 
 namespace millrace::segmentstore {
 namespace {

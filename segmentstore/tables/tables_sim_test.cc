@@ -7,6 +7,7 @@
 
 #include "common/base/binary.h"
 #include "common/keyvalue/testing/fake_engine.h"
+#include "common/sim/world.h"
 #include "common/telemetry/log.h"
 #include "common/wire/messages.h"
 #include "segmentstore/log/testing/shared_log.h"
@@ -18,7 +19,6 @@
 #include "segmentstore/tables/testing/key_history.h"
 #include "tests/sim/scoped_mutant.h"
 #include "tests/sim/seeded_test.h"
-#include "tests/sim/world.h"
 
 namespace millrace::tables {
 namespace {

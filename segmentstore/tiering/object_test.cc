@@ -9,10 +9,10 @@
 
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
+#include "common/sim/world.h"
 #include "segmentstore/storage/file/file_storage.h"
 #include "segmentstore/tiering/extent_codec.h"
 #include "segmentstore/tiering/object_writer.h"
-#include "tests/sim/world.h"
 
 namespace millrace::tiering {
 namespace {

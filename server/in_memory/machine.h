@@ -13,8 +13,8 @@
 
 #include "client/bridge/library_thread.h"
 #include "common/runtime/permits.h"
+#include "common/sim/rpc/sim_rpc.h"
 #include "server/frontend/local_calls.h"
-#include "tests/sim/rpc/sim_rpc.h"
 
 namespace millrace::in_memory {
 

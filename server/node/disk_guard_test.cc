@@ -7,8 +7,8 @@
 
 #include "common/cluster/state.h"
 #include "common/metadata/testing/simulated_ensemble.h"
+#include "common/sim/world.h"
 #include "segmentstore/log/ledger/ledger_header.h"
-#include "tests/sim/world.h"
 
 namespace millrace::server {
 namespace {

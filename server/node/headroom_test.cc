@@ -5,7 +5,7 @@
 
 #include <optional>
 
-#include "tests/sim/world.h"
+#include "common/sim/world.h"
 
 namespace millrace::server {
 namespace {

@@ -6,7 +6,7 @@
 #include <gtest/gtest.h>
 
 #include "common/metadata/testing/simulated_ensemble.h"
-#include "tests/sim/world.h"
+#include "common/sim/world.h"
 
 namespace millrace::server {
 namespace {

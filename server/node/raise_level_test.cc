@@ -11,10 +11,10 @@
 #include "common/cluster/migrations.h"
 #include "common/cluster/state.h"
 #include "common/metadata/testing/simulated_ensemble.h"
+#include "common/sim/world.h"
 #include "common/telemetry/log.h"
 #include "proto/records/cluster.pb.h"
 #include "tests/sim/scoped_mutant.h"
-#include "tests/sim/world.h"
 
 namespace millrace::server {
 namespace {

@@ -4,11 +4,11 @@
 #include <set>
 
 #include "client/queue/queue_calls.h"
+#include "common/sim/probes.h"
 #include "proto/controller/queue_calls.h"
 #include "proto/records/queue_calls.pb.h"
 #include "server/kafka/testing/rig/sharer.h"
 #include "server/kafka/testing/rig/stream_client.h"
-#include "tests/sim/probes.h"
 
 namespace millrace::kafka::testing {
 namespace {

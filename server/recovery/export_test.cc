@@ -3,6 +3,7 @@
 // Tests how an import copies a container to a storage that an earlier attempt has used.
 #include <gtest/gtest.h>
 
+#include "common/sim/world.h"
 #include "segmentstore/container/testing/topic_frames.h"
 #include "segmentstore/inspect/object_check.h"
 #include "segmentstore/inspect/verify.h"
@@ -12,7 +13,6 @@
 #include "segmentstore/store/store_format.h"
 #include "server/recovery/export_container.h"
 #include "tests/sim/scoped_mutant.h"
-#include "tests/sim/world.h"
 
 namespace millrace::recovery {
 namespace {

@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 
 #include "common/metadata/testing/memory_metadata_store.h"
+#include "common/sim/world.h"
 #include "controller/store/change_log.h"
 #include "segmentstore/container/container.h"
 #include "segmentstore/container/testing/fake_log.h"
@@ -17,7 +18,6 @@
 #include "server/recovery/metadata_copies.h"
 #include "server/recovery/salvage.h"
 #include "tests/sim/scoped_mutant.h"
-#include "tests/sim/world.h"
 
 namespace millrace::recovery {
 namespace {

@@ -10,7 +10,7 @@
 #include "common/runtime/asio/testing/block_on.h"
 #include "common/runtime/gate.h"
 #include "common/runtime/signal.h"
-#include "tests/sim/rpc/sim_rpc.h"
+#include "common/sim/rpc/sim_rpc.h"
 
 namespace millrace::conformance {
 namespace {

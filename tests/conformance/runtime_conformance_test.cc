@@ -8,9 +8,9 @@
 
 #include "common/runtime/asio/asio_runtime.h"
 #include "common/runtime/asio/testing/block_on.h"
+#include "common/sim/world.h"
 #include "tests/conformance/disk_conformance.h"
 #include "tests/conformance/network_conformance.h"
-#include "tests/sim/world.h"
 
 namespace millrace::conformance {
 namespace {

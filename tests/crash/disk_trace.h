@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "common/runtime/disk.h"
-#include "tests/sim/sim_disk_image.h"
+#include "common/sim/sim_disk_image.h"
 
 namespace millrace::crash {
 

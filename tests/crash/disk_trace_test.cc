@@ -3,8 +3,8 @@
 // Compares the crash states derived from a trace with the simulated disk's own durable state.
 #include <gtest/gtest.h>
 
+#include "common/sim/world.h"
 #include "tests/crash/crash_point.h"
-#include "tests/sim/world.h"
 
 namespace millrace::crash {
 namespace {

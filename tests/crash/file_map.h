@@ -9,9 +9,9 @@
 #include <string>
 #include <vector>
 
+#include "common/sim/sim_disk_image.h"
 #include "segmentstore/log/journal/batch.h"
 #include "tests/crash/journal_session.h"
-#include "tests/sim/sim_disk_image.h"
 
 namespace millrace::crash {
 

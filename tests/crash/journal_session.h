@@ -9,9 +9,9 @@
 #include <optional>
 #include <string>
 
+#include "common/sim/world.h"
 #include "segmentstore/log/journal/journal.h"
 #include "tests/crash/log_history.h"
-#include "tests/sim/world.h"
 
 namespace millrace::crash {
 

@@ -11,6 +11,7 @@
 
 #include "common/base/binary.h"
 #include "common/metadata/testing/memory_metadata_store.h"
+#include "common/sim/world.h"
 #include "controller/segments/testing/fake_segments.h"
 #include "controller/service/handlers.h"
 #include "controller/service/service.h"
@@ -18,7 +19,6 @@
 #include "proto/controller/methods.h"
 #include "tests/fuzz/allocation_bound.h"
 #include "tests/fuzz/entries.h"
-#include "tests/sim/world.h"
 
 namespace millrace::fuzz {
 namespace {

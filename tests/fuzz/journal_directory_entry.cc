@@ -9,6 +9,8 @@
 #include <optional>
 #include <string>
 
+#include "common/sim/sim_disk_image.h"
+#include "common/sim/world.h"
 #include "segmentstore/log/journal/journal.h"
 #include "segmentstore/log/journal/journal_impl.h"
 #include "segmentstore/log/journal/journal_view.h"
@@ -16,8 +18,6 @@
 #include "tests/fuzz/described_journal.h"
 #include "tests/fuzz/entries.h"
 #include "tests/fuzz/input.h"
-#include "tests/sim/sim_disk_image.h"
-#include "tests/sim/world.h"
 
 namespace millrace::fuzz {
 namespace {

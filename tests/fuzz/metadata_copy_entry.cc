@@ -4,11 +4,11 @@
 #include <algorithm>
 
 #include "common/base/crc32c.h"
+#include "common/sim/world.h"
 #include "controller/backup/metadata_copy.h"
 #include "controller/backup/reconcile.h"
 #include "tests/fuzz/entries.h"
 #include "tests/fuzz/input.h"
-#include "tests/sim/world.h"
 
 namespace millrace::fuzz {
 namespace {

@@ -9,10 +9,10 @@
 #include "common/keyvalue/testing/fake_engine.h"
 #include "common/metadata/embedded/embedded_metadata_store.h"
 #include "common/metadata/embedded/rows.h"
+#include "common/sim/world.h"
 #include "tests/fuzz/allocation_bound.h"
 #include "tests/fuzz/entries.h"
 #include "tests/fuzz/input.h"
-#include "tests/sim/world.h"
 
 namespace millrace::fuzz {
 namespace {

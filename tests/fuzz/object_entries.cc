@@ -5,13 +5,13 @@
 
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
+#include "common/sim/world.h"
 #include "segmentstore/inspect/object_check.h"
 #include "segmentstore/state/snapshot.h"
 #include "segmentstore/tiering/object_format.h"
 #include "tests/fuzz/allocation_bound.h"
 #include "tests/fuzz/entries.h"
 #include "tests/fuzz/input.h"
-#include "tests/sim/world.h"
 
 namespace millrace::fuzz {
 namespace {

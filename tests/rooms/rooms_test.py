@@ -94,7 +94,7 @@ OUTSIDE = [
         (
             "common/runtime/",
             "common/rpc/grpc/socket_stream.cc",
-            "tests/sim/",
+            "common/sim/",
             "client/include/millrace/asio",
             "client/examples/",
         ),
@@ -110,7 +110,7 @@ OUTSIDE = [
             "server/os/",
             # The first needs the process id. The second appends to a file that several processes share.
             "common/keyvalue/rocksdb/directory.cc",
-            "tests/sim/probes.cc",
+            "common/sim/probes.cc",
             # The host's name, and the identity of a data directory.
             "segmentstore/storage/s3/server_claim.cc",
             # It asks which addresses ZooKeeper's client will accept. That client never runs in a simulation.
@@ -130,7 +130,7 @@ OUTSIDE = [
             "common/keyvalue/rocksdb/",
             "cli/",
             "server/os/",
-            "tests/sim/",
+            "common/sim/",
             # It lists the process's descriptors, to find the socket of ZooKeeper's client.
             "common/metadata/zookeeper/server_socket.cc",
             # A program reads its profile before it has a client, and so before any runtime exists.
@@ -162,7 +162,7 @@ CALLS = [
             "cli/",
             "server/os/",
             "common/config/",
-            "tests/sim/",
+            "common/sim/",
             # The service manager names its sockets there.
             "common/runtime/asio/asio_network.cc",
             # It passes OpenSSL's own variable on to libcurl.
@@ -193,8 +193,6 @@ CALLS = [
         ),
     ),
 ]
-# The in-memory server runs on the simulator's disk and network.
-USERS_OF_TESTS = ("tests/", "server/in_memory/")
 # Separate projects, which use only an installed Millrace.
 OTHER_PROJECTS = ("client/examples/", "tests/released/")
 WORDS = re.compile(r"\b(TODO|FIXME|XXX|HACK)\b")
@@ -210,13 +208,7 @@ def sources(root):
 
 def is_test(name):
     """Tests and benchmarks are exempt from the rules for libraries and the kernel."""
-    return (
-        name.endswith("_test.cc")
-        or "/testing/" in name
-        or "_fixture.h" in name
-        or re.match(r"tests/(?!sim/)", name)
-        or name.startswith("tests/sim/seeded_test")
-    )
+    return name.endswith("_test.cc") or "/testing/" in name or "_fixture.h" in name or name.startswith("tests/")
 
 
 def includers_are_tests(includers):
@@ -356,7 +348,7 @@ def problems(root):
                         name, target
                     ):
                         yield f"{where}: {target} stands later in CONTROLLER_ORDER"
-                    if re.match(r"tests/", target) and not name.startswith(USERS_OF_TESTS) and "workload" not in name:
+                    if re.match(r"tests/", target) and "workload" not in name:
                         yield f"{where}: only tests may include {target}"
                     for pattern, allowed in OUTSIDE:
                         if re.search(pattern, line) and not name.startswith(allowed):

@@ -16,7 +16,7 @@
 #include <set>
 #include <vector>
 
-#include "tests/sim/world.h"
+#include "common/sim/world.h"
 
 namespace millrace::sim {
 

@@ -3,9 +3,9 @@
 // Checks that each of the simulator's faults does exactly what its header documents.
 #include <gtest/gtest.h>
 
+#include "common/sim/probes.h"
+#include "common/sim/world.h"
 #include "tests/sim/fault_plan.h"
-#include "tests/sim/probes.h"
-#include "tests/sim/world.h"
 
 namespace millrace::sim {
 namespace {

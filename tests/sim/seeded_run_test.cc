@@ -10,9 +10,9 @@
 
 #include "common/runtime/permits.h"
 #include "common/runtime/rare.h"
+#include "common/sim/world.h"
 #include "common/telemetry/log.h"
 #include "tests/sim/seeded_test.h"
-#include "tests/sim/world.h"
 
 namespace millrace::sim {
 namespace {

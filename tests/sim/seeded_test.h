@@ -24,7 +24,7 @@
 #include <string>
 #include <vector>
 
-#include "tests/sim/probes.h"
+#include "common/sim/probes.h"
 
 namespace millrace::sim {
 

@@ -11,7 +11,7 @@
 #include <memory>
 
 #include "common/runtime/other_loops.h"
-#include "tests/sim/world.h"
+#include "common/sim/world.h"
 
 namespace millrace::sim {
 

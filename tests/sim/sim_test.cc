@@ -5,8 +5,8 @@
 #include <gtest/gtest.h>
 
 #include "common/runtime/gate.h"
+#include "common/sim/world.h"
 #include "tests/sim/seeded_test.h"
-#include "tests/sim/world.h"
 
 namespace millrace::sim {
 namespace {

@@ -10,7 +10,7 @@
 #include "client/testing/fake_cluster.h"
 #include "client/writer/writer_core.h"
 #include "common/model/routing_hash.h"
-#include "tests/sim/world.h"
+#include "common/sim/world.h"
 
 namespace millrace::client::testing {
 

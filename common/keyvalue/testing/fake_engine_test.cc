@@ -2,8 +2,8 @@
 #include "common/keyvalue/testing/fake_engine.h"
 
 #include "common/keyvalue/testing/conformance.h"
+#include "common/sim/world.h"
 #include "tests/sim/seeded_test.h"
-#include "tests/sim/world.h"
 
 namespace millrace::keyvalue {
 namespace {

@@ -4,7 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "common/runtime/gate.h"
-#include "tests/sim/world.h"
+#include "common/sim/world.h"
 
 namespace millrace::keyvalue {
 namespace {

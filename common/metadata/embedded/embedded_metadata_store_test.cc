@@ -15,7 +15,7 @@
 #include "common/metadata/embedded/rows.h"
 #include "common/metadata/embedded/testing/slow_engine.h"
 #include "common/metadata/testing/conformance.h"
-#include "tests/sim/world.h"
+#include "common/sim/world.h"
 
 namespace millrace::metadata {
 namespace {

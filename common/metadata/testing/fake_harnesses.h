@@ -11,7 +11,7 @@
 #include "common/metadata/testing/harness.h"
 #include "common/metadata/testing/memory_metadata_store.h"
 #include "common/metadata/testing/simulated_ensemble.h"
-#include "tests/sim/world.h"
+#include "common/sim/world.h"
 
 namespace millrace::metadata {
 

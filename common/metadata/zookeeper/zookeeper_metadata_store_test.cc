@@ -25,8 +25,8 @@
 #include "common/runtime/asio/testing/block_on.h"
 #include "common/runtime/gate.h"
 #include "common/runtime/with_network.h"
+#include "common/sim/world.h"
 #include "common/telemetry/log.h"
-#include "tests/sim/world.h"
 
 namespace millrace::metadata {
 namespace {

@@ -6,9 +6,9 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "common/sim/world.h"
 #include "common/tls/certificates.h"
 #include "common/tls/network.h"
-#include "tests/sim/world.h"
 
 namespace millrace::tls {
 

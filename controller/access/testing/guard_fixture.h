@@ -9,13 +9,13 @@
 #include "common/cluster/change.h"
 #include "common/load/heatmap.h"
 #include "common/metadata/testing/memory_metadata_store.h"
+#include "common/sim/world.h"
 #include "controller/access/guard.h"
 #include "controller/access/lookups.h"
 #include "controller/server/controller.h"
 #include "controller/testing/scripted_store.h"
 #include "proto/records/overview.pb.h"
 #include "proto/records/schemas.pb.h"
-#include "tests/sim/world.h"
 
 namespace millrace::controller::access {
 

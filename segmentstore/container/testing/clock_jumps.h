@@ -5,7 +5,7 @@
 
 #include <chrono>
 
-#include "tests/sim/world.h"
+#include "common/sim/world.h"
 
 namespace millrace::container {
 

@@ -10,9 +10,9 @@
 #include <string>
 #include <vector>
 
+#include "common/sim/world.h"
 #include "segmentstore/container/container.h"
 #include "segmentstore/container/testing/fake_log.h"
-#include "tests/sim/world.h"
 
 namespace millrace::container {
 

@@ -12,6 +12,7 @@
 #include <string>
 #include <vector>
 
+#include "common/sim/world.h"
 #include "segmentstore/container/container.h"
 #include "segmentstore/container/testing/container_client.h"
 #include "segmentstore/container/testing/log_history.h"
@@ -19,7 +20,6 @@
 #include "segmentstore/log/journal/journal.h"
 #include "segmentstore/storage/file/file_storage.h"
 #include "segmentstore/storage/testing/shared_storage.h"
-#include "tests/sim/world.h"
 
 namespace millrace::container {
 

@@ -10,10 +10,10 @@
 #include <string>
 #include <tuple>
 
+#include "common/sim/world.h"
 #include "segmentstore/container/container.h"
 #include "segmentstore/container/testing/fake_log.h"
 #include "segmentstore/state/partitions.h"
-#include "tests/sim/world.h"
 
 namespace millrace::container {
 

@@ -15,12 +15,12 @@
 #include <string>
 #include <vector>
 
+#include "common/sim/world.h"
 #include "segmentstore/container/testing/container_client.h"
 #include "segmentstore/container/testing/log_history.h"
 #include "segmentstore/container/testing/tiering_gaps.h"
 #include "segmentstore/log/testing/shared_log.h"
 #include "segmentstore/storage/testing/shared_storage.h"
-#include "tests/sim/world.h"
 
 namespace millrace::container {
 

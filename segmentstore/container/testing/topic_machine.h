@@ -5,14 +5,14 @@
 
 #include <memory>
 
+#include "common/sim/node_clock.h"
+#include "common/sim/world.h"
 #include "segmentstore/container/container.h"
 #include "segmentstore/container/testing/fake_log.h"
 #include "segmentstore/container/testing/fake_storage.h"
 #include "segmentstore/container/testing/log_history.h"
 #include "segmentstore/container/testing/topic_frames.h"
 #include "segmentstore/container/transient.h"
-#include "tests/sim/node_clock.h"
-#include "tests/sim/world.h"
 
 namespace millrace::container {
 

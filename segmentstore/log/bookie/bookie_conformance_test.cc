@@ -8,11 +8,11 @@
 
 #include "common/metadata/testing/memory_metadata_store.h"
 #include "common/metadata/testing/one_session.h"
+#include "common/sim/world.h"
 #include "segmentstore/log/bookie/bookie.h"
 #include "segmentstore/log/bookie_protocol/service_info.h"
 #include "segmentstore/log/ledger/bookies.h"
 #include "segmentstore/log/ledger/testing/bookies_conformance.h"
-#include "tests/sim/world.h"
 
 namespace millrace::ledger::testing {
 namespace {

@@ -6,8 +6,8 @@
 #include <gtest/gtest.h>
 
 #include "common/base/crc32c.h"
+#include "common/sim/world.h"
 #include "segmentstore/log/journal/format.h"
-#include "tests/sim/world.h"
 
 namespace millrace::log {
 namespace {

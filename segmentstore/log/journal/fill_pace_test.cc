@@ -3,8 +3,8 @@
 // Tests how the background fill of a new journal file follows the writers.
 #include <gtest/gtest.h>
 
+#include "common/sim/world.h"
 #include "segmentstore/log/journal/journal_file.h"
-#include "tests/sim/world.h"
 
 namespace millrace::log {
 namespace {

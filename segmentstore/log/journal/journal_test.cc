@@ -9,12 +9,12 @@
 #include <functional>
 
 #include "common/base/crc32c.h"
+#include "common/sim/world.h"
 #include "segmentstore/log/journal/batch.h"
 #include "segmentstore/log/journal/format.h"
 #include "segmentstore/log/journal/journal.h"
 #include "segmentstore/log/journal/journal_file.h"
 #include "segmentstore/log/journal/recovery.h"
-#include "tests/sim/world.h"
 
 namespace millrace::log {
 namespace {

@@ -3,8 +3,8 @@
 // Tests how a journal's commits lie in time: JournalOptions::sync_interval, and Journal::stall().
 #include <gtest/gtest.h>
 
+#include "common/sim/world.h"
 #include "segmentstore/log/journal/journal.h"
-#include "tests/sim/world.h"
 
 namespace millrace::log {
 namespace {

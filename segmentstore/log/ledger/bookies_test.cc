@@ -15,12 +15,12 @@
 #include "common/base/binary.h"
 #include "common/metadata/testing/memory_metadata_store.h"
 #include "common/metadata/testing/one_session.h"
+#include "common/sim/world.h"
 #include "segmentstore/log/bookie_protocol/service_info.h"
 #include "segmentstore/log/ledger/bookie_connection.h"
 #include "segmentstore/log/ledger/testing/bookies_conformance.h"
 #include "segmentstore/log/ledger/testing/fake_bookie_server.h"
 #include "tests/sim/seeded_test.h"
-#include "tests/sim/world.h"
 
 namespace millrace::ledger::testing {
 namespace {

@@ -6,12 +6,12 @@
 #include <set>
 
 #include "common/metadata/testing/simulated_ensemble.h"
+#include "common/sim/world.h"
 #include "segmentstore/log/bookie_protocol/ledger_metadata.h"
 #include "segmentstore/log/bookie_protocol/ledger_paths.h"
 #include "segmentstore/log/ledger/log_record_format.h"
 #include "segmentstore/log/ledger/testing/log_records_workload.h"
 #include "tests/sim/seeded_test.h"
-#include "tests/sim/world.h"
 
 namespace millrace::ledger {
 namespace {

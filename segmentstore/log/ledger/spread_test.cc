@@ -5,9 +5,9 @@
 
 #include <algorithm>
 
+#include "common/sim/world.h"
 #include "segmentstore/log/ledger/bookie_watch.h"
 #include "segmentstore/log/ledger/gone_bookies.h"
-#include "tests/sim/world.h"
 
 namespace millrace::ledger {
 namespace {

@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "tests/sim/world.h"
+#include "common/sim/world.h"
 
 namespace millrace::log {
 namespace {

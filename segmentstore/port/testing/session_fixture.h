@@ -14,11 +14,11 @@
 
 #include "common/base/binary.h"
 #include "common/model/segment_name.h"
+#include "common/sim/world.h"
 #include "common/transport/testing/fake_stream.h"
 #include "common/wire/messages.h"
 #include "segmentstore/container/testing/fake_log.h"
 #include "segmentstore/port/session.h"
-#include "tests/sim/world.h"
 
 namespace millrace::segmentstore {
 

@@ -11,13 +11,13 @@
 
 #include "common/keyvalue/testing/fake_engine.h"
 #include "common/limits/limits.h"
+#include "common/sim/world.h"
 #include "segmentstore/port/data_port.h"
 #include "segmentstore/port/signed_tokens.h"
 #include "segmentstore/port/testing/store_fixture.h"
 #include "segmentstore/store/container_directory.h"
 #include "segmentstore/store/segment_store.h"
 #include "tests/sim/sim_loops.h"
-#include "tests/sim/world.h"
 
 namespace millrace::segmentstore {
 

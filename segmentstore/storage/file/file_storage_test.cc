@@ -12,7 +12,7 @@
 
 #include "common/base/crc32c.h"
 #include "common/runtime/asio/asio_runtime.h"
-#include "tests/sim/world.h"
+#include "common/sim/world.h"
 
 namespace millrace::storage {
 namespace {

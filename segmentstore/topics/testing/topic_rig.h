@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "common/sim/world.h"
 #include "segmentstore/container/testing/fake_log.h"
 #include "segmentstore/container/testing/fake_storage.h"
 #include "segmentstore/container/testing/log_history.h"
@@ -15,7 +16,6 @@
 #include "segmentstore/topics/event_reads.h"
 #include "segmentstore/topics/partitions.h"
 #include "segmentstore/topics/testing/test_records.h"
-#include "tests/sim/world.h"
 
 namespace millrace::topics {
 

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "common/base/text.h"
+#include "common/sim/world.h"
 #include "common/wire/event.h"
 #include "segmentstore/container/container.h"
 #include "segmentstore/container/testing/fake_log.h"
@@ -20,7 +21,6 @@
 #include "server/node/identity.h"
 #include "server/recovery/leftovers.h"
 #include "server/recovery/old_disks.h"
-#include "tests/sim/world.h"
 
 namespace millrace::recovery::testing {
 

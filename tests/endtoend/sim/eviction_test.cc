@@ -6,10 +6,10 @@
 
 #include <gtest/gtest.h>
 
+#include "common/sim/probes.h"
 #include "proto/controller/controller.pb.h"
 #include "proto/records/cluster.pb.h"
 #include "tests/endtoend/sim/nodes_fixture.h"
-#include "tests/sim/probes.h"
 #include "tests/sim/scoped_mutant.h"
 
 namespace millrace::testing {

@@ -5,9 +5,9 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "common/sim/probes.h"
 #include "segmentstore/log/ledger/log_record_format.h"
 #include "tests/endtoend/sim/nodes_fixture.h"
-#include "tests/sim/probes.h"
 
 namespace millrace::testing {
 namespace {

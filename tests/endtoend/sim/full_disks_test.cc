@@ -6,8 +6,8 @@
 
 #include "client/reader/consumer.h"
 #include "client/reader/reader_core.h"
+#include "common/sim/probes.h"
 #include "tests/endtoend/sim/nodes_fixture.h"
-#include "tests/sim/probes.h"
 
 namespace millrace::testing {
 namespace {

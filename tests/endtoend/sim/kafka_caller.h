@@ -11,9 +11,9 @@
 #include <string>
 #include <vector>
 
+#include "common/sim/world.h"
 #include "server/kafka/testing/client.h"
 #include "tests/endtoend/sim/kafka_checkers.h"
-#include "tests/sim/world.h"
 
 namespace millrace::testing {
 

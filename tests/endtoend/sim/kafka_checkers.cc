@@ -7,7 +7,7 @@
 #include "common/base/crc32c.h"
 #include "common/model/offset_gap.h"
 #include "common/model/topic.h"
-#include "tests/sim/probes.h"
+#include "common/sim/probes.h"
 
 namespace millrace::testing {
 namespace {

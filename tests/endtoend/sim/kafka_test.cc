@@ -7,9 +7,9 @@
 
 #include <cstdlib>
 
+#include "common/sim/probes.h"
 #include "common/telemetry/log.h"
 #include "tests/endtoend/sim/kafka_workload.h"
-#include "tests/sim/probes.h"
 #include "tests/sim/scoped_mutant.h"
 #include "tests/sim/seeded_test.h"
 

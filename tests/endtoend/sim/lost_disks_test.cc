@@ -4,11 +4,11 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "common/sim/sim_disk_image.h"
 #include "common/telemetry/log.h"
 #include "server/node/cluster_operator.h"
 #include "tests/endtoend/sim/nodes_fixture.h"
 #include "tests/sim/scoped_mutant.h"
-#include "tests/sim/sim_disk_image.h"
 
 namespace millrace::testing {
 namespace {

@@ -4,7 +4,7 @@
 #include <algorithm>
 
 #include "common/runtime/rare.h"
-#include "tests/sim/sim_disk_image.h"
+#include "common/sim/sim_disk_image.h"
 
 namespace millrace::testing {
 

@@ -11,6 +11,7 @@
 #include "client/reader/reader_core.h"
 #include "client/streams/stream_admin.h"
 #include "client/writer/writer_core.h"
+#include "common/sim/sim_disk_image.h"
 #include "segmentstore/storage/history/history_folder.h"
 #include "server/node/unfinished_cluster.h"
 #include "server/recovery/metadata_copies.h"
@@ -18,7 +19,6 @@
 #include "tests/endtoend/sim/sim_documents.h"
 #include "tests/endtoend/sim/sim_nodes.h"
 #include "tests/sim/seeded_test.h"
-#include "tests/sim/sim_disk_image.h"
 
 namespace millrace::testing {
 namespace {

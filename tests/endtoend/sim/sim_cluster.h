@@ -12,9 +12,9 @@
 
 #include "common/metadata/testing/memory_metadata_store.h"
 #include "common/runtime/network.h"
+#include "common/sim/world.h"
 #include "tests/endtoend/sim/sim_servers.h"
 #include "tests/history/history.h"
-#include "tests/sim/world.h"
 
 namespace millrace::testing {
 

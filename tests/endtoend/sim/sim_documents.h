@@ -9,8 +9,8 @@
 #include <memory>
 #include <string>
 
+#include "common/sim/world.h"
 #include "segmentstore/storage/long_term_storage.h"
-#include "tests/sim/world.h"
 
 namespace millrace::testing {
 

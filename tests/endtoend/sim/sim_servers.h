@@ -9,9 +9,9 @@
 #include <vector>
 
 #include "common/runtime/network.h"
+#include "common/sim/rpc/sim_rpc.h"
 #include "tests/endtoend/sim/reply_faults.h"
 #include "tests/sim/fault_plan.h"
-#include "tests/sim/rpc/sim_rpc.h"
 
 namespace millrace::testing {
 

@@ -5,9 +5,9 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "common/sim/probes.h"
 #include "common/telemetry/metrics.h"
 #include "tests/endtoend/sim/nodes_fixture.h"
-#include "tests/sim/probes.h"
 #include "tests/sim/scoped_mutant.h"
 
 namespace millrace::testing {

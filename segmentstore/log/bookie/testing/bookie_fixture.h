@@ -8,10 +8,10 @@
 #include <string>
 #include <vector>
 
+#include "common/sim/world.h"
 #include "segmentstore/log/bookie/bookie.h"
 #include "segmentstore/log/ledger/ledger_header.h"
 #include "tests/sim/sim_loops.h"
-#include "tests/sim/world.h"
 
 namespace millrace::bookie::testing {
 

@@ -10,8 +10,8 @@
 #include <string>
 #include <vector>
 
+#include "common/sim/world.h"
 #include "segmentstore/log/journal/journal.h"
-#include "tests/sim/world.h"
 
 namespace millrace::log {
 

@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
+#include "common/sim/world.h"
 #include "segmentstore/log/ledger/testing/bookies_conformance.h"
-#include "tests/sim/world.h"
 
 namespace millrace::ledger::testing {
 namespace {

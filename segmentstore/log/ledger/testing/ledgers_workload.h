@@ -19,12 +19,12 @@
 #include <vector>
 
 #include "common/metadata/testing/simulated_ensemble.h"
+#include "common/sim/world.h"
 #include "segmentstore/log/ledger/ledger_logs.h"
 #include "segmentstore/log/ledger/log_record.h"
 #include "segmentstore/log/ledger/testing/fake_bookie.h"
 #include "segmentstore/log/ledger/testing/fake_bookie_server.h"
 #include "segmentstore/log/ledger/testing/log_process.h"
-#include "tests/sim/world.h"
 
 namespace millrace::ledger {
 

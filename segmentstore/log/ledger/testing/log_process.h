@@ -12,12 +12,12 @@
 
 #include "common/metadata/sessions.h"
 #include "common/metadata/testing/simulated_ensemble.h"
+#include "common/sim/world.h"
 #include "segmentstore/log/ledger/bookies.h"
 #include "segmentstore/log/ledger/ledger_logs.h"
 #include "segmentstore/log/ledger/log_records.h"
 #include "segmentstore/log/ledger/testing/fake_bookies.h"
 #include "tests/sim/sim_loops.h"
-#include "tests/sim/world.h"
 
 namespace millrace::ledger::testing {
 

@@ -6,6 +6,7 @@
 #include "common/keyvalue/testing/fake_engine.h"
 #include "common/limits/limits.h"
 #include "common/runtime/crossing.h"
+#include "common/sim/rpc/sim_rpc.h"
 #include "controller/access/guard.h"
 #include "controller/server/controller.h"
 #include "proto/controller/kafka_groups.h"
@@ -13,7 +14,6 @@
 #include "segmentstore/port/signed_tokens.h"
 #include "server/broker/broker.h"
 #include "server/frontend/local_calls.h"
-#include "tests/sim/rpc/sim_rpc.h"
 #include "tests/sim/sim_loops.h"
 
 namespace millrace::kafka::testing {

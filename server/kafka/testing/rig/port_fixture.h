@@ -12,10 +12,10 @@
 #include <vector>
 
 #include "common/metadata/testing/memory_metadata_store.h"
+#include "common/sim/world.h"
 #include "segmentstore/store/segment_store.h"
 #include "server/kafka/testing/client.h"
 #include "server/topics/options.h"
-#include "tests/sim/world.h"
 
 namespace millrace::kafka {
 inline void PrintTo(Code code, std::ostream* out) { *out << to_string(code); }

@@ -13,8 +13,8 @@
 #include "client/streams/stream_admin.h"
 #include "client/streams/topic_calls.h"
 #include "common/runtime/crossing.h"
-#include "tests/sim/rpc/sim_rpc.h"
-#include "tests/sim/world.h"
+#include "common/sim/rpc/sim_rpc.h"
+#include "common/sim/world.h"
 
 namespace millrace::kafka::testing {
 
