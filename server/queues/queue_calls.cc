@@ -139,10 +139,12 @@ Task<Result<std::string>> QueueCalls::handle(rpc::Request call) {
     }
     if (request.action() != Request::TAKE)
         co_return (co_await follow_receipts(request, containers)).SerializeAsString();
-    const Reply reply = co_await take(workers, topics, request, containers);
-    // The group or its topic may be gone.
-    if (reply.records().empty() && !reply.trouble().empty())
-        MR_CO_TRY_VOID(co_await admit(caller, workers, request, true));
+    Reply reply = co_await take(workers, topics, request, containers);
+    // The group or its topic may be gone, or a user may have removed that topic.
+    if (reply.records().empty() && !reply.trouble().empty()) {
+        MR_CO_TRY(const Topics present, co_await admit(caller, workers, request, true));
+        if (present.size() < topics.size()) reply.clear_trouble();
+    }
     co_return reply.SerializeAsString();
 }
 
