@@ -42,7 +42,7 @@ std::int64_t Window::barrier() const {
 // The stream has not stored the keys of these events, so each may have that of any later record. The offsets tell them
 // from other records, also in a mirror's copy.
 std::optional<std::int64_t> Window::next_of_prelude() const {
-    if (!settings_.is_ordered || filled_ < kPreludeOffsetMin || MR_MUTANT("queues.prelude_in_any_order"))
+    if (!settings_.is_ordered || filled() < kPreludeOffsetMin || MR_MUTANT("queues.prelude_in_any_order"))
         return std::nullopt;
     const std::int64_t next =
         std::min(slots_.empty() ? filled() : slots_.begin()->first, queue_.parked().lowest_offset());

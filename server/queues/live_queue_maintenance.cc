@@ -463,7 +463,8 @@ std::string LiveQueue::trouble() const {
         return "so many records have failed that new ones wait; mend the workers, or raise kafka-memory-bytes";
     if (window_->unblocked() == 0 && waits_for_old_keys())
         return "the topic has gained partitions, so records wait for older ones of their keys in other partitions";
-    if (window_->unblocked() == 0 && window_->filled() < readable_end_ && !window_->may_find_more(readable_end_))
+    if (window_->unblocked() == 0 && window_->filled() < readable_end_ && !window_->may_find_more(readable_end_) &&
+        !(settings().is_ordered && is_in_prelude()))
         return "the window is full of records that are locked or must wait, so later ones wait too";
     return "";
 }
