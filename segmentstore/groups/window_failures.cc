@@ -17,7 +17,7 @@ constexpr std::size_t kChunkMin = 8;
 constexpr std::size_t kMissesMax = 64;
 constexpr std::size_t kReplyAfterMisses = 64;
 // A search seldom has more successes in a row, so these show that an outage has ended.
-constexpr std::size_t kHitsMax = 16;
+constexpr std::size_t kHitsMax = 32;
 constexpr std::size_t kRegrownMax = 256;
 constexpr std::size_t kPassedOnInMillisecond = 200;
 

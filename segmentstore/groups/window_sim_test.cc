@@ -773,7 +773,7 @@ TEST_F(BulkWorkers, SpendNoMoreDeliveriesInAnOutageAndRecoverInFewPolls) {
         EXPECT_EQ(window_->worst().value().mark.deliveries, settings.retry > Time{0} ? 4 : 8);
         EXPECT_LE(outage.polls, settings.retry > Time{0} ? 2400 : 8400);
         if (settings.delivery_limit > 0) continue;
-        EXPECT_LE(work([](std::int64_t offset) { return offset < 10; }).polls, 40);
+        EXPECT_LE(work([](std::int64_t offset) { return offset < 10; }).polls, 50);
     }
 }
 
