@@ -209,6 +209,37 @@ TEST_F(KafkaQueues, WakeAWaitingWorkerOnEachLoop) {
     }
 }
 
+TEST_F(KafkaQueues, LeaveAReleasedRecordToAMemberThatWaits) {
+    begin({});
+    write({"a1"});
+    Sharer ann = worker("ann");
+    Sharer bob = worker("bob");
+    EXPECT_THAT(take(ann, kRelease), ElementsAre("a1#1"));
+    std::optional<std::size_t> bobs;
+    world_.spawn([&]() -> Task<void> {
+        bobs = deliveries_of((co_await bob.client->call<ShareFetchResponse>(bob.fetch(1, 5000))).value()).size();
+    });
+    EXPECT_THAT(take(ann), IsEmpty());
+    ASSERT_TRUE(world_.run_until([&] { return bobs.has_value(); }, 100ms));
+    EXPECT_EQ(bobs, 1u);
+    bob.judge(0, 0, kRelease);
+    EXPECT_THAT(take(bob), ElementsAre("a1#3"));
+}
+
+TEST_F(KafkaQueues, FindTheBadRecordOfAPollWithSeveralPartitions) {
+    begin({{"millrace.share.retry.ms", "1000"}}, 3);
+    for (std::int32_t index = 0; index < 3; ++index) produce(*client_, "t", batch_of(Values(150, "a1")), index);
+    Sharer ann = worker("ann");
+    const MonotonicTime until = world_.now() + 3s;
+    for (std::size_t left = 449; left > 0;) {
+        ASSERT_LT(world_.now(), until) << left;
+        const std::vector<Delivery> poll = deliveries_of(call<ShareFetchResponse>(*ann.client, ann.fetch(3)));
+        const bool fails = std::ranges::any_of(poll, [](auto& one) { return one.partition == 1 && one.offset == 50; });
+        for (const Delivery& one : poll) ann.judge(one.partition, one.offset, fails ? kRelease : kAccept);
+        left -= fails ? 0 : poll.size();
+    }
+}
+
 TEST_F(KafkaQueues, SettleNothingOnBadInput) {
     begin({});
     write({"a1"});
@@ -385,6 +416,7 @@ TEST_F(KafkaQueues, NeedReadOnTheTopic) {
 
 // Goal: no key is at two workers or out of order, and no accepted record comes again, while the server fails.
 // Method: like Kafka's clients, the workers drop their acknowledgements with a session. Some records take long.
+// In some seeds the workers release whole polls, or one of them fails on every record.
 class QueueFaults : public sim::SeededTest, protected QueueRig {
 protected:
     static constexpr int kRecords = 25;  // of each key
@@ -418,10 +450,12 @@ protected:
                 EXPECT_LE(number, key.judged + 1) << one.value;
             }
             co_await sleep_for(world_.clock(), world_.random().one_in(20) ? 1s : 10ms);
+            const bool is_broken = seed() % 3 == 0 && sharer.member == "di";
+            const bool poll_fails = world_.random().one_in(8);
             for (const Delivery& one : taken) {
                 Key& key = keys_[one.value[0]];
                 key.worker.clear();
-                const bool accepts = !world_.random().one_in(8);
+                const bool accepts = !is_broken && !(seed() % 2 == 0 ? poll_fails : world_.random().one_in(8));
                 sharer.judge(one.partition, one.offset, accepts ? kAccept : kRelease);
                 if (accepts) key.judged = std::stoi(accepted.emplace_back(one).value.substr(1));
             }

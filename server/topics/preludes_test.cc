@@ -252,15 +252,17 @@ TEST_P(PreludeTest, NeitherDelaysAFreshPartitionNorStarves) {
     }
 }
 
-TEST_P(PreludeTest, ReachesAQueue) {
+TEST_P(PreludeTest, ReachesAQueueInOrder) {
     write_history();
     const std::int64_t start = convert();
     history_.push_back({.value = "new", .offset = produce(*client_, "t", batch_of({"new"})).base_offset});
-    ASSERT_TRUE(call_controller(group_call(GroupCall::CREATE_SHARE)).ok());
+    ASSERT_TRUE(call_controller(group_call(GroupCall::CREATE_SHARE, {{"millrace.share.order", "key"}})).ok());
     Sharer worker{"ann", look_up(*client_, "t").topic_id};
     Records taken;
-    for (int turn = 0; turn < 10; ++turn) {
-        for (const Delivery& one : deliveries_of(call<ShareFetchResponse>(*client_, worker.fetch()))) {
+    for (std::size_t turn = 0; turn < history_.size() + 10; ++turn) {
+        const std::vector<Delivery> poll = deliveries_of(call<ShareFetchResponse>(*client_, worker.fetch()));
+        EXPECT_LE(poll.size(), 1u);
+        for (const Delivery& one : poll) {
             taken.emplace_back(one.offset, one.value);
             worker.judge(0, one.offset, kAccept);
         }

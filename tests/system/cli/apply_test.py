@@ -95,11 +95,21 @@ queues: {mail: {topics: [late], settings: {share.delivery.count.limit: 7}}}
         self.assertIn("update stream shop/clicks: retention: 7d -> 30d, target-rate: 1000events/s -> default", changes)
         now = self.json("export shop")
         self.assertEqual(now["topics"]["orders"], {"partitions": 6, "target-rate": "1024KiB/s"})
-        wanted = {"topics": ["late", "orders"], "settings": {"share.delivery.count.limit": "7"}}
+        self.assertIn('topics: ["orders"] -> ["late"]', changes)
+        wanted = {"topics": ["late"], "settings": {"share.delivery.count.limit": "7"}}
         self.assertEqual(now["queues"]["mail"], wanted)
         self.assertEqual((list(now["tables"]), list(now["schemas"])), (["prices"], ["clicks-value"]))
         self.assertEqual(self.json("group describe shop/indexer")["checkpoint_interval_ms"], 5000)
         self.assertEqual(self.out("read shop/clicks --group indexer").encode(), EVENTS[4 * 93 :])
+
+    def test_a_queue_that_takes_any_topic_is_exported_so_and_closed_by_a_file(self) -> None:
+        self.converge(PAGE)
+        self.out("group update shop/mail --set millrace.share.topics=any")
+        exported = self.out("export shop")
+        self.assertEqual(self.out("apply -", exported.encode()), "no changes\n")
+        self.assertIn("millrace.share.topics: any -> default", self.converge(PAGE))
+        self.converge(exported)
+        self.assertEqual(self.out("export shop"), exported)
 
     def test_a_scale_stays(self):
         text = "scope: s\nstreams: {a: {segments: 2}, b: {segments: 2}, c: {target-rate: 9MiB/s}}\ntopics: {t: {}}"
@@ -124,6 +134,11 @@ queues: {mail: {topics: [late], settings: {share.delivery.count.limit: 7}}}
             ("retention: 7d", "retention: 200B", "about 700 B of its 900 B"),
             ("retention: 30d", "retention: 1d", "used by queue shop/mail"),
             ("streams: [clicks]", "streams: [orders]", "out of group shop/indexer, with 900 B unread"),
+            (
+                "    topics: [orders]\n    dead-letters: failed_orders",
+                "    topics: [failed_orders]",
+                "removes topic orders",
+            ),
             ("subscriber: true", "subscriber: false", "ends the wait of retention"),
         ):
             self.refused(self.apply(PAGE.replace(old, new), "--dry-run"), 3, loss)

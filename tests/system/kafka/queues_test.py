@@ -278,6 +278,27 @@ class CommandTest(WorkersCase):
         script = "echo $RECORD_DELIVERIES; [ $RECORD_OFFSET$RECORD_DELIVERIES != 11 ]"
         self.assertEqual(self.cli("work", "kafka/g_1", "--until-idle", 0, "--", "sh", "-c", script), b"1\n1\n2\n")
 
+    def test_topics_come_and_go(self) -> None:
+        self.start()
+        self.create_topic("more", 1)
+        self.cli("write", "kafka/more", stdin=b"one\ntwo\n")
+        update = ("group", "update", "kafka/g_1")
+        self.cli(*update, "--add-topic", "more")
+        (record,) = self.take(1)
+        self.refused(self.attempt(*update, "--remove-topic", "more"), 1, "workers hold 1 record")
+        self.settle("accept", record)
+        self.cli(*update, "--add-topic", "more")
+        planned = self.cli(*update, "--remove-topic", "more", "--dry-run")
+        self.assertIn(b"removes topic more from queue kafka/g_1, with 1 unread record", planned)
+        self.cli(*update, "--remove-topic", "more")
+        self.assertEqual(self.take(wait=0), [])
+        for option, topic, why in (
+            ("--remove-topic", "more", "does not read"),
+            ("--remove-topic", "jobs", "needs a topic"),
+            ("--add-topic", "failed", "dead letters"),
+        ):
+            self.refused(self.attempt(*update, option, topic), 1, why)
+
     def test_a_worker_says_why_a_dead_letter_waits(self) -> None:
         self.start()
         self.cli("stream", "delete", "kafka/failed", "--seal")
