@@ -10,7 +10,6 @@
 #include "cli/terminal.h"
 #include "common/base/text.h"
 #include "server/frontend/json_text.h"
-#include "server/os/files.h"
 
 namespace millrace::cli {
 namespace {
@@ -33,9 +32,8 @@ int apply_file(const CommandLine& line, const std::string& path, const Confirmat
             return fail(line, agreed.error());
     } else if (plan->losses.has_loss) {
         remark(line, losses);
-        // The file has taken the place of the keyboard, so the person at the terminal cannot answer.
-        const bool is_watched = (path == "-" || path == "/dev/stdin") && is_terminal(kStandardError);
-        if (is_watched && !confirmation.is_dry_run && !confirmation.is_given)
+        // Unlike another command's arguments, a file can ask for a loss by leaving a line out.
+        if (!confirmation.is_dry_run && !confirmation.is_given)
             return fail(line, {ErrorCode::kFailedPrecondition, "nothing has changed. Add --yes to confirm"});
     }
     bool is_printed = true;

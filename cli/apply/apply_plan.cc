@@ -125,7 +125,10 @@ struct Planner {
         const std::string changed = differences(now, next);
         if (changed.empty()) return ok();
         if (found->sealed) return refused_change(name + " is sealed, so it cannot change: " + changed);
-        if (wanted.partitions > now.partitions) MR_TRY_VOID(check_growth(now, wanted, *found->topic));
+        if (wanted.partitions > now.partitions) {
+            MR_TRY_VOID(check_growth(now, wanted, *found->topic));
+            add_losses({{"gives " + name + " " + std::to_string(wanted.partitions) + " partitions for good"}});
+        }
         MR_TRY(const Preview preview, preview_retention(line, client, wanted.name, wanted.config.retention,
                                                         setting_changes(now.settings, wanted.settings)));
         add_losses(preview);
@@ -306,6 +309,9 @@ struct Planner {
                 MR_TRY(const std::string loss, topic_removal(now, topic.name(), false));
                 add_losses({{loss}});
             }
+            if (now.settings().contains(kafka::groups::kDeadLettersSetting) &&
+                !all.contains(kafka::groups::kDeadLettersSetting))
+                add_losses({{"stops the dead letters of " + name}});
             if (subscribes(now.settings()) && !subscribes(wanted.creation.settings()))
                 add_losses({{"ends the wait of retention for " + kafka_group_with_lag(now)}});
             MR_TRY_VOID(check_group_settings(line, change));

@@ -42,7 +42,7 @@ class ApplyTest(SystemTest):
         """Applies the file. A dry run must announce the same changes before, and none afterwards."""
         planned = self.apply(text, "--dry-run")
         self.assertEqual(planned.code, 3, planned)
-        self.assertEqual(self.done(self.apply(text)).out, planned.out)
+        self.assertEqual(self.done(self.apply(text, "--yes")).out, planned.out)
         self.assertEqual(self.done(self.apply(text, "--dry-run")).out, b"no changes\n")
         return planned.out.decode()
 
@@ -125,7 +125,7 @@ queues: {mail: {topics: [late], settings: {share.delivery.count.limit: 7}}}
         self.assertEqual(len(self.segments("s/a")), 8)
         self.assertEqual(self.converge("scope: s\ntopics: {t: {retention: 1d, partitions: 2}}").count("->"), 1)
 
-    def test_a_loss_needs_an_answer_at_a_terminal(self):
+    def test_a_loss_needs_an_answer_or_yes(self):
         self.converge(PAGE)
         self.out("write shop/clicks", EVENTS)
         self.out("write shop/orders", EVENTS)
@@ -140,8 +140,11 @@ queues: {mail: {topics: [late], settings: {share.delivery.count.limit: 7}}}
                 "removes topic orders",
             ),
             ("subscriber: true", "subscriber: false", "ends the wait of retention"),
+            ("partitions: 4", "partitions: 44", "44 partitions for good"),
+            ("    dead-letters: failed_orders\n", "", "stops the dead letters of queue shop/mail"),
         ):
             self.refused(self.apply(PAGE.replace(old, new), "--dry-run"), 3, loss)
+            self.refused(self.apply(PAGE.replace(old, new)), 1, loss, "--yes")
             self.refused(run_at_terminal("apply", self.file, controller=self.controller, answer="n"), 1, loss, "[y/N]")
         self.assertEqual(self.out("export shop"), before)
         for days, options, answer in ((3, (), "y"), (2, ("--yes",), None), (9, (), None)):
@@ -162,7 +165,6 @@ queues: {mail: {topics: [late], settings: {share.delivery.count.limit: 7}}}
         self.refused(piped(8000), 1, "lowers min.compaction.lag.ms to 8000", "--yes")
         self.assertEqual(piped(8000, "--dry-run").code, 3)
         self.assertIn(b"9000 -> 8000", self.done(piped(8000, "--yes")).out)
-        self.assertIn("8000 -> 7000", self.out("apply -", (text % 7000).encode()))
 
     def test_a_group_does_not_change_before_it_has_passed_a_skip(self):
         text = "scope: s\nstreams: {a: {}}\ngroups: {g: {streams: [a], checkpoint-interval: %ds}}"
