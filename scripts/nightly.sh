@@ -82,7 +82,7 @@ done
 cd "$root"
 wanted() { [[ " ${parts[*]} " == *" $1 "* ]]; }
 export MILLRACE=$root/build/release/bin/millrace
-last_release=0627034d
+last_release=b7bb6ece
 python=build/venv/bin/python
 
 # A part runs nothing itself. It lists its commands for night_runner.py, each with the variables that the part has set:

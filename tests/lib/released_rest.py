@@ -111,6 +111,7 @@ def use_routes_of_topics_and_queues(rest):
     queue = {"scope": "kafka", "id": "packers"}
     (record,) = rest("takeRecords", b"", 200, wait="60s", **queue)["records"]
     assert rest("settleRecords", {"accept": [record["receipt"]]}, 200, **queue)["done"] == [record["receipt"]]
+    assert rest("retryRecords", {}, 200, **queue)["retried_records"] > 0
 
 
 def call_every_route(released, address, broker):

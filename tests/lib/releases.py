@@ -8,13 +8,15 @@ import struct
 import subprocess
 import tarfile
 import tempfile
+from unittest import mock
 
 from lib import ROOT, tiers
+from lib.storage_servers import BUCKET, KEYS, S3Server, isolate_from_aws
 
 RELEASES = sorted(glob.glob(os.path.join(ROOT, "tests", "released", "*", "")))
 # Names of commits do not sort by age. Only the last release has files of its interfaces.
 FIRST_RELEASE = os.path.join(ROOT, "tests", "released", "06a9192", "")
-LAST_RELEASE = os.path.join(ROOT, "tests", "released", "0627034d", "")
+LAST_RELEASE = os.path.join(ROOT, "tests", "released", "b7bb6ece", "")
 assert {FIRST_RELEASE, LAST_RELEASE} <= set(RELEASES)
 # A server would otherwise expire the offsets of an archive a week after they were committed.
 TEN_YEARS = "87600h"
@@ -52,6 +54,20 @@ def unpack(archive, parent):
         packed.extractall(directory)
     (name,) = os.listdir(directory)
     return os.path.join(directory, name)
+
+
+def bucket_of(test):
+    """Starts an S3 server that ends with the test, points later commands at it, and returns boto3's Bucket."""
+    # The other functions of this file must work without boto3.
+    import boto3
+
+    test.enterContext(mock.patch.dict(os.environ))
+    isolate_from_aws()
+    server = S3Server("moto", test.directory)
+    test.addCleanup(server.close)
+    url = f"http://127.0.0.1:{server.wait_until_ready().port}"
+    os.environ.update(KEYS, AWS_ENDPOINT_URL=url)
+    return boto3.Session(region_name="us-east-1").resource("s3", endpoint_url=url).Bucket(BUCKET)
 
 
 def java_surface(package):

@@ -5,7 +5,7 @@ import json
 from pathlib import Path
 
 from lib import tiers
-from lib.harness import MILLRACE, PATIENCE_S, Server, run, wait_for
+from lib.harness import MILLRACE, PATIENCE_S, Result, Server, run, wait_for
 from lib.kafka import NO_DELAY, KafkaCase, kcat
 from lib.released_kafka import commit_transaction, versions
 from lib.releases import KEEP_OFFSETS, files_of_releases, interface, of_this_tier, unpack
@@ -37,9 +37,9 @@ class ReleasedTest(KafkaCase):
         for key, oldest, newest in (map(int, line.split()) for line in lines):
             self.assertLessEqual({oldest, newest}, set(now.get(key, ())), f"the call with the key {key}")
 
-    @tiers.both
+    @tiers.second
     def test_one_open_transaction_commits_and_a_new_producer_aborts_the_other(self) -> None:
-        for archive in samples("unfinished/transactions.tar.xz"):
+        for archive in map(Path, files_of_releases("unfinished/transactions.tar.xz")):
             server = self.serve(archive, containers=16)
             side = Side(self.brokers)
             self.assertEqual(self.values("out"), 2 * [["before"]])
@@ -139,6 +139,31 @@ class ReleasedTest(KafkaCase):
             kcat(self.brokers, "-F", settings, "-P", "-t", "clicks", stdin=b"new\n")
             unread = kcat(self.brokers, "-F", settings, "-G", "billing", "-e", "-f", "%o ", "web_orders")
             self.assertEqual(len(unread.split()), 5200)
+
+    def test_owners_and_login_methods_stay(self) -> None:
+        self.secrets = secrets = Secrets(self.path("secrets"))
+        secrets.passwords |= {name: f"sample-{name}" for name in ("ann", "bob", "ops", "bot")}
+
+        def attempt(user: str, command: str) -> Result:
+            return secrets.run(self.controller, *command.split(), user=user)
+
+        for archive in map(Path, files_of_releases("unfinished/owners.tar.xz")):
+            write_private(secrets.users, (archive.parent.parent / "users").read_text())
+            server = self.serve(archive)
+            self.refused(attempt("bot", "stream list kafka"), 1, "password")
+            self.assertEqual(
+                secrets.get(server.http, "/v1/scopes/kafka/streams", "Bearer " + secrets.bearer("bot"))[0], 200
+            )
+            for name, one in json.loads(archive.with_name("owners.json").read_text()).items():
+                with self.subTest(name):
+                    delete = f"{one['kind']} delete kafka/{name}"
+                    self.refused(attempt({"ann": "bob", "bob": "ann"}[one["owner"]], delete), 1, "owner")
+                    if "command" in one:
+                        unread = self.done(attempt(one["owner"], one["command"])).out.split()
+                        self.assertEqual(list(map(int, unread)), list(range(*one["unread"])))
+                    # A rule names this group.
+                    self.done(attempt("ops" if name == "indexer" else one["owner"], delete))
+            self.stop_and_verify(server)
 
 
 if __name__ == "__main__":

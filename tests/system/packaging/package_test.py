@@ -155,7 +155,7 @@ class PackageTest(ExamplesTest):
                 text = text.replace(correction["released"], correction["now"])
         for compiler in COMPILERS:
             with self.subTest(compiler=compiler):
-                command(self.link(compiler, text))
+                command(self.link(compiler, text, "-lmillrace_testing"))
 
     def link(self, compiler, text, *libraries):
         """Builds a program against the installed library, and returns its path."""

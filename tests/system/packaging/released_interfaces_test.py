@@ -82,7 +82,7 @@ class InterfaceTest(SystemTest):
         # The JSON leaves out the settings that only a node has.
         of_node = settings_of(self.done(run("settings", "--markdown")).out.decode())["node"]
         settings["node"] = {name: value_of(default) for name, (default, _) in of_node.items()}
-        changed = {}  # defaults
+        changed = {}
 
         def compare(what, released, now):
             if released != now:
@@ -103,7 +103,9 @@ class InterfaceTest(SystemTest):
             self.assertLessEqual(released.groups_of_settings, now.groups_of_settings, name)
             self.assertLessEqual(released.settings, now.settings, name)
             for option, was in released.options.items():
-                self.assertIn(option, now.options, name)
+                if option not in now.options:
+                    compare(f"{name} {option}", "present", "removed")
+                    continue
                 became = now.options[option]
                 self.assertEqual(became["takes_value"], was["takes_value"], f"{name} {option}")
                 self.assertLessEqual(was["choices"], became["choices"], f"{name} {option}")
@@ -118,7 +120,7 @@ class InterfaceTest(SystemTest):
         for what, correction in corrected.items():
             self.assertGreater(len(correction.pop("reason")), 20, f"{what}: why was it corrected?")
         corrected = {what: one for what, one in corrected.items() if ": " not in what}
-        self.assertEqual(changed, corrected, "defaults changed; a correction needs a reason in corrected.json")
+        self.assertEqual(changed, corrected, "a break needs a reason in corrected.json")
 
     def test_every_value_that_a_setting_took(self):
         """Each setting still accepts its released limits and words, as a flag, as a variable and in a file."""

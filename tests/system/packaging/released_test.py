@@ -10,13 +10,14 @@ import re
 import shlex
 import struct
 import subprocess
+import tempfile
 import unittest
 from pathlib import Path
 
 from lib import ROOT, tiers
 from lib.bookies import HAS_ZOOKEEPER
 from lib.harness import MILLRACE, Result, Server, SystemTest, bytes_below, reserve_port, run, wait_for
-from lib.kafka import NO_DELAY, kcat
+from lib.kafka import NO_DELAY, Program, kcat
 from lib.releases import (
     FIRST_RELEASE,
     KEEP_OFFSETS,
@@ -24,6 +25,7 @@ from lib.releases import (
     RELEASES,
     TEN_YEARS,
     before_retention,
+    bucket_of,
     files_of_releases,
     interface,
     is_as_described,
@@ -33,11 +35,12 @@ from lib.releases import (
     text_of,
     unpack,
 )
+from lib.state_workers import WORKER, line_of, plain_pass, results, wrong_keys
 
 CLUSTER_ARCHIVE = "cluster.tar.xz"
-LEVEL_4_CLUSTER = os.path.join(ROOT, "tests", "released", "65bf9c0", CLUSTER_ARCHIVE)
+LEVEL_5_CLUSTER = os.path.join(ROOT, "tests", "released", "0627034d", CLUSTER_ARCHIVE)
 # A node raises a lower feature level to this one.
-OLDEST_LEVEL = 5
+OLDEST_LEVEL = 6
 OLDER = os.environ.get("OLDER_MILLRACE")
 # Runs the program, and kills a node as soon as its log says that it has written the level.
 KILLS_WHILE_RAISING = """#!/bin/bash
@@ -354,6 +357,92 @@ class DataTest(DataCase):
         self.assertEqual(after, (before + [b"x" * 99] * 100)[-len(after) :])
 
 
+class StateCase(DataCase):
+    def text(self, *arguments):
+        return self.cli(*arguments).decode()
+
+    def serve(self, data, containers=1):
+        options = ("--journal-file-bytes", "8MiB", "--containers", str(containers), *KEEP_OFFSETS)
+        server = self.server(*options, name=data)
+        self.controller = server.controller
+        return server
+
+    def work_until(self, is_done, *job):
+        worker = Program(self.path("worker"), [WORKER, self.controller, "65536", *job])
+        self.addCleanup(worker.close)
+        worker.wait_for(is_done, "the last event")
+        worker.finish()
+
+    def check_counts_on(self):
+        """The group fleet/counter has counted 45 of each key's 60 events."""
+
+        def counts():
+            rows = map(str.split, self.text("table", "list", "fleet/counts").splitlines())
+            return [int(row[1]) for row in rows if not row[0].startswith("#")]
+
+        self.assertEqual(counts(), 50 * [45])
+        self.work_until(lambda: min(counts()) >= 60, "counter")
+        self.assertEqual(counts(), 50 * [60])
+        wait_for(lambda: len(self.events_of("fleet/alerts")) >= 50 * 6, "the alerts", pause_s=0.2)
+        self.assertEqual(len(self.events_of("fleet/alerts")), 50 * 6)
+
+
+class WorkersTest(StateCase):
+    def test_a_worker_completes_or_drops_the_commit_in_which_a_released_one_was_killed(self):
+        for path in map(Path, files_of_releases("unfinished/workers.json")):
+            for name, held in json.loads(path.read_text()).items():
+                with self.subTest(name):
+                    server = self.serve(self.unpack(path.with_name(f"{name}.tar.xz")))
+                    wanted = plain_pass(held["in_states"])[0], plain_pass(held["in_output"])[1]
+                    self.assertTrue(results(self.text) == wanted)
+                    end = held["written"] + 500
+                    events = "\n".join(map(line_of, range(held["written"], end)))
+                    self.cli("write", "s/events", "--key-field", "1", stdin=events.encode())
+                    self.work_until(lambda: len(self.events_of("s/results")) >= end)
+                    self.assertEqual(wrong_keys(self.text, end), [])
+                    self.assertEqual(server.terminate(), 0)
+
+    def test_the_worker_of_the_readme_counts_on(self):
+        for archive in files_of_releases("unfinished/state.tar.xz"):
+            self.serve(self.unpack(archive), containers=16)
+            self.check_counts_on()
+
+
+class BackupsTest(StateCase):
+    def restore(self, place, *options, containers=1):
+        data = tempfile.mkdtemp(dir=self.directory)
+        self.done(run("restore", place, "--data-dir", data, *options))
+        return self.serve(data, containers)
+
+    def check_restores(self, archive, place):
+        for number, held in json.loads(Path(archive.replace(".tar.xz", ".json")).read_text()).items():
+            server = self.restore(place, "--number", number)
+            for command, numbers in held.items():
+                printed = re.findall(rb"\d+", self.cli(*command.split()))
+                self.assertEqual(list(map(int, printed)), list(range(*numbers)), (number, command))
+            self.assertEqual(server.terminate(), 0)
+
+    def test_each_backup_of_a_directory_is_restored(self):
+        for archive in files_of_releases("backups/directory.tar.xz"):
+            self.check_restores(archive, self.unpack(archive))
+
+    @tiers.second
+    def test_each_backup_of_a_bucket_is_restored(self):
+        bucket = bucket_of(self)
+        for archive in files_of_releases("backups/s3.tar.xz"):
+            bucket.objects.delete()
+            objects = Path(self.unpack(archive))
+            for path in filter(Path.is_file, objects.rglob("*")):
+                bucket.put_object(Key=str(path.relative_to(objects)), Body=path.read_bytes())
+            self.check_restores(archive, f"s3://{bucket.name}/backup")
+
+    def test_restored_states_can_be_kept(self):
+        for archive in files_of_releases("backups/state.tar.xz"):
+            self.restore(self.unpack(archive), containers=16)
+            self.cli("table", "put", "fleet/counts", "#millrace-group", "incomplete")
+            self.check_counts_on()
+
+
 @unittest.skipUnless(HAS_ZOOKEEPER, "needs Debian's package zookeeper")
 class ClusterCase(DataCase):
     def try_script(self, *arguments, executable=MILLRACE):
@@ -429,12 +518,12 @@ class ClusterDataTest(ClusterCase):
         killing = Path(self.path("millrace"))
         killing.write_text(KILLS_WHILE_RAISING.format(shlex.quote(os.path.abspath(MILLRACE))))
         killing.chmod(0o755)
-        with self.unpacked(LEVEL_4_CLUSTER) as directory:
+        with self.unpacked(LEVEL_5_CLUSTER) as directory:
             self.assertEqual(self.try_script("start", directory, executable=killing).code, 1)
             logs = [log.read_text() for log in Path(directory).rglob("node*.log")]
             self.assertEqual(sum("raised the feature level" in log for log in logs), 1, logs)
             self.start(directory)
-            self.check_upgrade(LEVEL_4_CLUSTER, directory)
+            self.check_upgrade(LEVEL_5_CLUSTER, directory)
 
 
 @unittest.skipUnless(OLDER, "needs OLDER_MILLRACE")
@@ -442,14 +531,14 @@ class ClusterRollTest(ClusterCase):
     """scripts/nightly.sh runs this."""
 
     def test_the_last_release_rolls_from_a_lower_level(self):
-        with self.unpacked(LEVEL_4_CLUSTER) as directory:
+        with self.unpacked(LEVEL_5_CLUSTER) as directory:
             self.start(directory, executable=OLDER)
-            self.assertEqual(self.levels(), (4, OLDEST_LEVEL))
+            self.assertEqual(self.levels(), (5, OLDEST_LEVEL))
             for number in "123":
                 self.script("restart", directory, number)
                 self.cli("cluster", "wait-healthy", "--timeout-seconds", "100")
                 self.assertEqual(json.loads(self.cli("cluster", "status", "--output", "json"))["level"], OLDEST_LEVEL)
-            self.check_upgrade(LEVEL_4_CLUSTER, directory)
+            self.check_upgrade(LEVEL_5_CLUSTER, directory)
 
 
 class ClusterSheddingTest(ClusterCase):

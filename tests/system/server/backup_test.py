@@ -10,7 +10,7 @@ import threading
 from pathlib import Path
 
 from lib import tiers
-from lib.harness import MILLRACE, PATIENCE_S, bytes_below, run, store_plain, wait_for
+from lib.harness import PATIENCE_S, bytes_below, run, store_plain, wait_for
 from lib.kafka import Program
 from lib.loads import STREAM
 from lib.pages import commands_of, run_commands

@@ -1,10 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Made the samples of 0627034d that clients hold. ../README.md says how to run it. No test runs it."""
+"""Made the samples of b7bb6ece that clients hold. ../README.md says how to run it. No test runs it."""
 
 import hashlib
 import json
 import shutil
-import struct
 import subprocess
 import sys
 import tempfile
@@ -19,36 +18,9 @@ from lib.rest_client import Rest
 HERE = Path(__file__).parent
 CONNECTORS = Path(sys.argv[1]) / "build/connectors"
 
-AVRO = '{"type":"record","name":"Order","fields":[{"name":"n","type":"long"},{"name":"price","type":"Money"}]}'
-AVRO_MONEY = '{"type":"record","name":"Money","fields":[{"name":"cents","type":"long"}]}'
-PROTOBUF = 'syntax = "proto3"; import "money.proto"; message Order { int32 n = 1; Money price = 2; }'
-PROTOBUF_MONEY = 'syntax = "proto3"; message Money { int32 cents = 1; }'
-JSON = '{"type":"object","properties":{"n":{"type":"integer"},"price":{"$ref":"money.json"}},"required":["n"]}'
-JSON_MONEY = '{"type":"object","properties":{"cents":{"type":"integer","minimum":0}}}'
-
 
 def save(name, value):
     (HERE / name).write_text(json.dumps(value, indent=1) + "\n")
-
-
-def make_schemas(rest):
-    values = [{"n": number, "price": {"cents": 100 * number}} for number in range(1, 4)]
-    subjects = []
-    for kind, text, name, money in (
-        ("AVRO", AVRO, "Money", AVRO_MONEY),
-        ("PROTOBUF", PROTOBUF, "money.proto", PROTOBUF_MONEY),
-        ("JSON", JSON, "money.json", JSON_MONEY),
-    ):
-        stream = Stream(rest, kind.lower(), 1, scope="typed")
-        reference = {"name": name, "subject": f"{kind.lower()}-money", "version": 1}
-        for subject, body in (
-            (reference["subject"], {"schemaType": kind, "schema": money}),
-            (f"{kind.lower()}-value", {"schemaType": kind, "schema": text, "references": [reference]}),
-        ):
-            schema_id = rest("registerSchema", body, scope="typed", subject=subject)["id"]
-            subjects.append({"subject": subject, "body": body, "id": schema_id})
-        stream.append("\n".join(map(json.dumps, values)).encode(), format="lines", schema="latest")
-    save("schemas.json", {"subjects": subjects, "values": values})
 
 
 def make_http(rest):
@@ -66,17 +38,6 @@ def make_http(rest):
     requests += [append(2), append(3, atomic="true")]
     position = stream.page(limit=13)["position"]
     save("http.json", {"requests": requests, "position": position, "after_the_position": stream.texts(position)})
-
-
-def segments_of_enumerator(state):
-    """Returns the ids in the first two lists of the enumerator's record (docs/formats/flink.md)."""
-    name = b"\0\0\0\x08flink/in"
-    at, ids = state.index(name) + len(name), []
-    for _ in range(2):
-        (count,) = struct.unpack_from(">i", state, at)
-        ids += [struct.unpack_from(">q", state, at + 4 + 42 * index)[0] for index in range(count)]
-        at += 4 + 42 * count
-    return ids
 
 
 def make_flink(server, directory):
@@ -98,8 +59,6 @@ def make_flink(server, directory):
         job.cancel()
         assert lines.read() == []
         shutil.copytree(savepoint.removeprefix("file:"), HERE / "savepoint", dirs_exist_ok=True)
-        named = segments_of_enumerator((HERE / "savepoint/_metadata").read_bytes())
-        assert (0 in named) != (1 in named), named
     finally:
         flink.close()
 
@@ -113,13 +72,11 @@ def main(directory):
     shutil.copy(HERE / "standalone.conf", HERE / "clients.conf")
     server = Server(f"{directory}/data", "--config", HERE / "clients.conf", "--scaling", "off").start()
     try:
-        make_schemas(Rest(server.http))
         make_http(Rest(server.http))
         make_flink(server, directory)
         printed = {}
-        decoded = [f"typed/{kind} --decode" for kind in ("avro", "protobuf", "json")]
-        for what in ("web/events", "flink/in", "flink/out", *decoded):
-            lines = run("read", *what.split(), controller=server.controller).out.split(b"\n")[:-1]
+        for what in ("web/events", "flink/in", "flink/out"):
+            lines = run("read", what, controller=server.controller).out.split(b"\n")[:-1]
             digest = hashlib.sha256(b"\n".join(sorted(lines))).hexdigest()
             printed[f"read {what}"] = {"lines": len(lines), "sha256_of_sorted": digest}
         save("clients.json", printed)
