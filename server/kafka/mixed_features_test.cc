@@ -104,7 +104,8 @@ private:
         Fate fate = Fate::kCommitted;
         bool is_transactional = false;
         std::int32_t partitions = 0;  // of the topic, at the write
-        std::size_t commit = 0;       // stream readers get a partition's records in this order
+        std::size_t written = 0;      // these two count the writes and the ends of transactions
+        std::size_t committed = 0;
         bool may_go = false;
         bool must_go = false;
         const Sharer* holder = nullptr;
@@ -116,7 +117,7 @@ private:
         Position position;
         std::vector<std::int64_t> starts_min;  // the partitions' starts just before it began, and just after
         std::vector<std::int64_t> starts_max;
-        std::size_t commits_before = 0;
+        std::size_t began = 0;
         std::set<std::size_t> seen{};
         bool was_told = false;
         std::string error{};
@@ -176,10 +177,11 @@ private:
         const ProduceResponse::Partition done = acknowledgement(*client_);
         ASSERT_EQ(done.error_code, Code::kNone);
         note(request.transactional_id.value_or("-") + " writes " + key + " at " + std::to_string(done.base_offset));
+        ++changes_;
         for (std::int64_t i = 0; i < std::ssize(values); ++i) {
             if (sender != nullptr) sender->open.push_back(list_.size());
             list_.push_back({partition, done.base_offset + i, key, sent_ms, sender ? Fate::kOpen : Fate::kCommitted,
-                             sender != nullptr, partitions_, ++commits_});
+                             sender != nullptr, partitions_, changes_, changes_});
         }
     }
     void transact() {
@@ -191,11 +193,11 @@ private:
         const bool commits = must_commit || !random_.one_in(3);
         note(sender.transactor.id + (commits ? " commits" : " aborts"));
         ASSERT_EQ(call<EndTxnResponse>(*client_, sender.transactor.end(commits)).error_code, Code::kNone);
+        ++changes_;
         for (const std::size_t place : std::exchange(sender.open, {})) {
             list_[place].fate = commits ? Fate::kCommitted : Fate::kAborted;
-            list_[place].commit = commits_ + 1;
+            list_[place].committed = changes_;
         }
-        ++commits_;
         world_.run_for(200ms);
     }
 
@@ -444,7 +446,7 @@ private:
         StreamClient client{world_, client_node_};
         if (!follower_) {
             const std::vector<std::int64_t> before = starts();
-            follower_ = Follower{client.read({}, 0).position, before, starts(), commits_};
+            follower_ = Follower{client.read({}, 0).position, before, starts(), changes_};
             return note("a follower begins at " + follower_->position.to_string());
         }
         to_tail = to_tail || followers_random_.one_in(3);
@@ -481,10 +483,11 @@ private:
             << "a reader that has missed nothing got: " << follower.error;
     }
     // Whether the head at which the reader began lay before this deleted record. Its commit may have come later, or
-    // after a kept record of its partition. After a growth, it follows the older records of all partitions.
+    // after the write of a kept record in its partition. After a growth, it follows the older records of all
+    // partitions.
     bool lies_ahead(const Entry& deleted, const Follower& follower) const {
-        return deleted.commit > follower.commits_before || std::ranges::any_of(list_, [&](const Entry& kept) {
-                   const bool is_earlier = kept.partition == deleted.partition ? kept.commit <= deleted.commit
+        return deleted.committed > follower.began || std::ranges::any_of(list_, [&](const Entry& kept) {
+                   const bool is_earlier = kept.partition == deleted.partition ? kept.written <= deleted.committed
                                                                                : kept.partitions < deleted.partitions;
                    return is_earlier && kept.offset >= follower.starts_min[kept.partition];
                });
@@ -558,7 +561,7 @@ private:
     std::optional<Follower> follower_;
     Client* client_ = nullptr;
     std::vector<Entry> list_;  // in the order of the writes
-    std::size_t commits_ = 0;
+    std::size_t changes_ = 0;
     std::vector<Sender> senders_;
     std::vector<Sharer> workers_;
     std::int32_t partitions_ = random_.one_in(2) ? 1 : 2;
@@ -584,6 +587,10 @@ TEST_P(LongOverlaps, LetATopicSplitAndGrow) { grow_under_long_overlaps(); }
 
 INSTANTIATE_TEST_SUITE_P(Seeds, LongOverlaps, sim::seeds(2), sim::seed_name);
 INSTANTIATE_TEST_SUITE_P(Seeds, MixedFeatures, sim::seeds(12), sim::seed_name);
+// In these, a second deletion passes deleted records that lie in a reader's way.
+INSTANTIATE_TEST_SUITE_P(NeedlessErrors, MixedFeatures,
+                         ::testing::Values(std::uint64_t{703}, std::uint64_t{833}, std::uint64_t{1147}),
+                         sim::seed_name);
 // These delete records before a commit whose first batches are cleaned.
 INSTANTIATE_TEST_SUITE_P(Overhangs, EarlierMix, ::testing::Values(std::uint64_t{10126}, std::uint64_t{10333}),
                          sim::seed_name);
