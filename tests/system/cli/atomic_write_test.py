@@ -94,7 +94,7 @@ class AtomicWriteTest(SystemTest):
         ours, theirs = socket.socketpair()
         with ours, theirs:
             ours.shutdown(socket.SHUT_WR)
-            writer = spawn("write", "s/t", "--atomic", controller=self.store.controller, stdin=theirs)
+            writer = spawn("write", "s/t", "--atomic", controller=self.store.controller, stdin=theirs, stderr=theirs)
             self.assertEqual(writer.wait(PATIENCE_S), 2)
         self.expect(b"")
         Path(self.path("file")).write_bytes(b"one\n")

@@ -56,7 +56,7 @@ message M {
   extensions 14;
 }
 extend M { optional int32 more = 14 [default = 3]; }
-enum E { A = 1; B = 2; }
+enum E { Z = 0; A = 1; B = 2; }
 """
 ODD_EVENTS = (
     "",
