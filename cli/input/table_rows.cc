@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/base/lines.h"
+#include "common/base/text.h"
 #include "common/base/text_file.h"
 #include "common/schema/walk.h"
 
@@ -41,7 +42,7 @@ Result<void> TableRows::begin() {
         if (first_bytes_.append(chunk, got).size() > kUtf16BytesMax)
             return Error{ErrorCode::kTooLarge, "the input has over 256 MiB of UTF-16; save it as UTF-8"};
     }
-    is_from_windows_ = is_utf16(first_bytes_) || first_bytes_.starts_with(kByteOrderMark);
+    is_from_desktop_ = is_utf16(first_bytes_) || first_bytes_.starts_with(kByteOrderMark);
     MR_TRY(first_bytes_, decode_text(first_bytes_));
     return ok();
 }
@@ -53,9 +54,12 @@ Result<const std::string*> TableRows::line_at(std::size_t index) {
         const Result<EventInput::Item> line = reader_.next();
         has_more_ = line ? Result<bool>{!line->end} : line.error();
         if (!line || line->end) continue;
-        const bool has_return = line->text.ends_with('\r');
-        is_from_windows_ |= has_return;
-        lines_.emplace_back(line->text.substr(0, line->text.size() - (has_return ? 1 : 0)));
+        // CRLF and CR end a line too.
+        std::string_view rest = line->text;
+        is_from_desktop_ |= rest.contains('\r');
+        do {
+            lines_.emplace_back(take_until(rest, '\r'));
+        } while (!rest.empty());
     }
     return &lines_[index];
 }
@@ -63,6 +67,7 @@ Result<const std::string*> TableRows::line_at(std::size_t index) {
 Result<TableRows::Row> TableRows::split(std::size_t index, bool takes_quotes) {
     Row row;
     std::string_view rest = lines_[index];
+    if (trimmed(rest, " ").empty()) return row;
     while (true) {
         std::string& cell = row.cells.emplace_back();
         if (takes_quotes && rest.starts_with('"')) {
@@ -89,8 +94,6 @@ Result<TableRows::Row> TableRows::split(std::size_t index, bool takes_quotes) {
         } else {
             cell = rest.substr(0, rest.find('\t'));
             rest.remove_prefix(cell.size());
-            if (cell.contains('\r'))
-                return schema::invalid("a carriage return is inside the line; end lines with LF or CRLF");
         }
         if (rest.empty()) break;
         rest.remove_prefix(1);
@@ -162,7 +165,7 @@ void TableRows::look_ahead() {
     std::erase_if(formats_, [&](RowFormat format) { return fits_until[format] < furthest; });
     const auto fits = [this](RowFormat format) { return std::ranges::contains(formats_, format); };
     // A value can look like a quoted cell. But `table list` of any version sorts its keys, and ends lines with LF.
-    const bool is_no_listing = is_from_windows_ || !fits(RowFormat::kEscaped);
+    const bool is_no_listing = is_from_desktop_ || !fits(RowFormat::kEscaped);
     if (fits(RowFormat::kQuoted) &&
         ((has_doubled_quote && (is_no_listing || is_unsorted)) || (has_likely_quoting && is_no_listing))) {
         formats_ = {RowFormat::kQuoted};

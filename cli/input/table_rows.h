@@ -62,7 +62,7 @@ private:
     const TableText text_;
     const std::size_t columns_;
     std::vector<RowFormat> formats_;
-    bool is_from_windows_ = false;  // it has a byte order mark or CRLF
+    bool is_from_desktop_ = false;  // it has a byte order mark or a CR
     std::uint64_t number_ = 0;
     std::uint64_t lines_done_ = 0;
     std::string remark_;

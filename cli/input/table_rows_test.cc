@@ -46,7 +46,7 @@ TEST(TableRows, LoadAsASpreadsheetShowsThemOrNameTheDoubt) {
              {"a\t\"x\"\r\n", "1: the quotes around a cell are ambiguous"},
              {"a\t\"x\ny\"\nno tab\n", "a=x\ny;3: a tab is missing"},
              {"a\t1\tnote\n", "1: there are too many columns"},
-             {"a\t1\rb\t2\r", "1: a carriage return is inside the line"}}) {
+             {"a\t1\r  \rb\t\"x\ry\"\r", "a=1;b=x\ny;"}}) {
         EXPECT_EQ(loaded(input), wanted);
     }
     EXPECT_EQ(loaded("a\t\"\\t\"", RowFormat::kEscaped), "a=\"\t\";");
