@@ -49,13 +49,13 @@ class HabitsTest(KafkaCase):
             ("kafka-session-max-seconds", "--kafka-session-min-seconds", "1801"),
         ):
             self.refused(run("standalone", "--data-dir", self.path("unused"), *options), 2, words)
-        self.kafka_server("--kafka-topic-defaults", "retention.ms=86400000 segment.ms=5")
+        server = self.kafka_server("--kafka-topic-defaults", "retention.ms=86400000 segment.ms=5")
         kcat(self.brokers, "-P", "-t", "used", stdin=b"v\n")
         self.assertIn(b"retention.ms=86400000, segment.ms=5 (no effect)", self.cli("stream", "describe", "kafka/used"))
         described = self.cli_json("stream", "describe", "kafka/used")
         self.assertEqual(described["retention"]["keep_at_least_ms"], 86400000)
         self.assertEqual(described["topic"]["without_effect"], ["segment.ms"])
-        self.assertRegex(Path(self.running.log_path).read_text(), "does not apply in full.*segment.ms")
+        self.assertRegex(Path(server.log_path).read_text(), "does not apply in full.*segment.ms")
 
     @tiers.night
     def test_a_write_limit_doubles_and_reorders_nothing(self) -> None:
