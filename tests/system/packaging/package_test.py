@@ -248,7 +248,7 @@ class PackageTest(ExamplesTest):
         library = command("find", self.prefix, "-name", "libmillrace_client.so").strip()
         names = [line.split(maxsplit=2)[2] for line in command("nm", "-DC", "--defined-only", library).splitlines()]
         names = [name for name in names if not name.startswith("MILLRACE_")]
-        self.assertTrue(any(name.startswith("millrace::Client::create(") for name in names), names)
+        self.assertTrue(any(name.startswith("millrace::Client::create[abi:libstdcxx](") for name in names), names)
         for name in names:
             self.assertRegex(name, r"^millrace::[A-Za-z_]+(::|\(|\[)")
             self.assertNotRegex(name, r"^millrace::(client|wire|rpc|transport)::")
