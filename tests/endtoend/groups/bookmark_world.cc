@@ -134,7 +134,7 @@ Task<Result<void>> BookmarkWorld::copy_in_group(GroupApp& app, GroupReaderOption
     using Outcome = GroupReader::Outcome;
     MR_CO_TRY(app.member, co_await client::group::Member::join(app.core, kGroup, std::move(options), true));
     Clock& clock = app.core.runtime.clock;
-    const Commit commit = std::bind_front(&client::group::Member::commit_with, app.member);
+    const Commit commit = [&](client::TransactionCores all) { return app.member->commit_with(std::move(all)); };
     while (!app.killed && !app.wants_to_leave) {
         const auto next = app.member->inbox().poll(clock.uptime());
         if (next && !next->ok()) co_return next->error();
