@@ -276,8 +276,10 @@ Task<Result<void>> Member::commit_with(TransactionCores transactions, Offsets un
         if (is_refused()) co_return Error{ErrorCode::kFenced, what + "its group was reset, or took it for dead"};
         co_return Error{ErrorCode::kUnavailable, what + "its bookmark is not open yet"};
     }
-    const Result<void> committed = co_await bookmarking_->commit(std::move(transactions), inbox_.returned(unhandled),
-                                                                 [&] { inbox_.settle(unhandled); });
+    const std::vector<Position> positions =
+        inbox_.returned(MR_MUTANT("state.commit_waiting_events") ? Offsets{} : unhandled);
+    const Result<void> committed =
+        co_await bookmarking_->commit(std::move(transactions), positions, [&] { inbox_.settle(unhandled); });
     if (!committed && MR_MUTANT("bookmarks.settle_after_failure")) {
         inbox_.settle();
     } else if (!committed && bookmarking_->bookmark() == bookmark) {

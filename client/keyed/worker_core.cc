@@ -324,7 +324,6 @@ Task<Result<void>> WorkerCore::commit() {
     table_->prepare(changed_, last_event_);
     group::Offsets unhandled;
     for (const Gathered& one : waiting()) unhandled.try_emplace({one.event.segment, stream_}, one.event.offset);
-    if (MR_MUTANT("state.commit_waiting_events")) unhandled.clear();
     TransactionCores transactions;
     Result<void> done = co_await write_outputs(transactions);
     if (done) done = co_await member_->commit_with(transactions, std::move(unhandled));

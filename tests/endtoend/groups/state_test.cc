@@ -12,6 +12,7 @@
 #include "client/keyed/worker_core.h"
 #include "client/streams/topic_calls.h"
 #include "client/table/calls.h"
+#include "client/writer/record_frames.h"
 #include "client/writer/topic_check.h"
 #include "common/model/routing_hash.h"
 #include "common/model/segment_words.h"
@@ -400,8 +401,13 @@ void write_records(StateWorld& test, int number, const TopicKeys& stale = nullpt
         for (int i = 0; i < 14; ++i) {
             const std::string key = "a" + std::to_string(i);
             test.written.emplace(key, number);
-            const auto position = stale ? std::optional{stale->position_of(as_bytes(key))} : std::nullopt;
-            MR_CO_TRY_VOID(writer.write_record({key, key + " " + std::to_string(number)}, {}, true, position));
+            const std::string payload = key + " " + std::to_string(number);
+            ByteBuffer head;
+            client::put_record_head({key, payload}, {}, head);
+            if (stale)
+                MR_CO_TRY_VOID(writer.write_frame(stale->position_of(as_bytes(key)), head.view(), payload, {}));
+            else
+                MR_CO_TRY_VOID(writer.write_record({key, payload}, {}));
         }
         co_return co_await writer.flush(writer.staging().begin_flush());
     }());
