@@ -51,6 +51,8 @@ struct EdgeWatch final : reactor_op {
 
 boost::asio::io_context& poll_sparingly(boost::asio::io_context& io) {
     boost::asio::add_service<epoll_reactor>(io, new SparingReactor{io});
+    // Otherwise the loop would poll only from its first socket or timer on, and miss the edges before that.
+    boost::asio::use_service<epoll_reactor>(io).init_task();
     return io;
 }
 
