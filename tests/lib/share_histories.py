@@ -145,10 +145,9 @@ class ShareHistory:
         self.drain(lambda offset, count: scripts.get(offset, "a")[count - 1 : count] or "a")
 
     def outage(self) -> None:
-        """The worker's database is away for two polls."""
+        """The worker's database is away for two deliveries. Millrace then splits the polls, and Kafka does not."""
         self.write(self.random.randint(50, 400))
         self.drain(lambda _, count: "r" if count <= 2 else "a")
-        self.report_polls()
 
     def expiry(self) -> None:
         """The worker outlasts its lock."""
