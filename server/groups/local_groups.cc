@@ -87,6 +87,9 @@ bool names_topic(const records::KafkaGroup& group, const std::string& name) {
 groups::Refusal remove_topics(groups::Group& group, const GroupsRequest& request) {
     const std::set<std::string> subscribed = group.subscriptions().value_or(std::set<std::string>{});
     for (const auto& topic : request.topics()) {
+        if (!group.reads(topic.name()))
+            return {Code::kUnknownTopicOrPartition,
+                    "the share group does not read that topic; 'millrace group describe' shows its topics"};
         if (subscribed.contains(topic.name()))
             return {
                 Code::kGroupSubscribedToTopic,
