@@ -116,13 +116,17 @@ Window::Slots Window::choose(std::size_t records_max, std::size_t bytes_max, boo
         const auto& records = lanes_[lane].ready;
         std::size_t bytes = 0;
         std::size_t most = count;
+        bool has_suspects = false;  // no other record joins them
         for (auto next = next_in(records, lane); next != records.end() && next->first < end && chosen.size() < most;
              ++next) {
             const Slot& slot = *next->second;
             if (!is_for(taker, slot)) continue;
             if (chosen.size() >= records_max && !(completes_batch && batch_of(slot) == batch_of(*chosen.back()))) break;
             const std::size_t own_most = reply_max(slot);
-            if (chosen.size() >= own_most || (own_most != SIZE_MAX && !begins_reply)) break;
+            const bool is_apart = own_most != SIZE_MAX;
+            if (chosen.size() >= own_most || (chosen.empty() ? is_apart && !begins_reply : is_apart != has_suspects))
+                break;
+            has_suspects = is_apart;
             most = std::min(most, own_most);
             const bool is_last = (bytes += slot.size + kBatchHeaderBytes) > bytes_max;
             if (!is_last || (chosen.empty() && begins_reply)) chosen.push_back(&slot);

@@ -92,7 +92,8 @@ TEST_F(QueueAccounts, ManyWindowsOfFailingRecordsStopNoOther) {
     for (std::int64_t taken = 0, turn = 0; taken <= kFailing; ++turn) {
         ASSERT_LT(turn, 100) << status().DebugString();
         for (const Delivery& one : deliveries_of(call<ShareFetchResponse>(*ann.client, ann.fetch()))) {
-            ann.judge(0, one.offset, one.value == "ok" ? kAccept : kRelease);
+            // A success would end the pauses of the records that have failed together.
+            ann.judge(0, one.offset, one.value == "ok" ? kReject : kRelease);
             ++taken;
         }
     }
