@@ -206,6 +206,31 @@ TEST_F(WorkerCalls, LeaveAFailedRecordToAWorkerThatWaits) {
     EXPECT_THAT(take(broken), ElementsAre("a1#3"));
 }
 
+TEST_F(WorkerCalls, PassARecordFromOneQueueOfTheClientToAnother) {
+    begin();
+    write({"a1"});
+    std::vector<QueueRecord> taken;
+    StreamClient client{world_, client_node_};
+    const auto as_worker = [&](std::uint64_t worker, std::function<void(Queue&)> call) {
+        const auto run = [&](client::ClientCore& core) -> Task<Result<void>> {
+            call(*client::make_queue(core, {"kafka", "g"}, worker));
+            co_return ok();
+        };
+        client.run(run).value();
+        world_.run_for(5s);
+    };
+    const auto take = [&](Queue& queue) {
+        queue.take_async(1, 20s, [&](auto result) { taken.push_back(result.value().at(0)); });
+    };
+    as_worker(1, take);
+    as_worker(2, take);
+    ASSERT_EQ(taken.size(), 1u);
+    as_worker(1, [&](Queue& queue) {
+        queue.settle_async({{taken[0].receipt, Queue::Verdict::kReturn, 10min, true}}, 5s, [](auto) {});
+    });
+    EXPECT_EQ(taken.size(), 2u);
+}
+
 TEST_F(WorkerCalls, GetOnlyTheTopicsThatAUserHasNamed) {
     begin();
     ASSERT_EQ(create(*client_, "other", 1).error_code, Code::kNone);

@@ -81,16 +81,6 @@ class WorkTest(FaultsCase):
         Path(self.path("up")).touch()
         self.wait_for_queue("g_1", waiting=0, locked=0, dead=0)
 
-    def test_a_broken_worker_leaves_its_records_to_a_healthy_one(self) -> None:
-        self.start()
-        self.write(*keys(10))
-        broken = self.work("echo {}; exit 1")
-        broken.wait_for(lambda: len(broken.events()) >= 5, "some failures")
-        healthy = self.work("echo {}")
-        self.write(*keys(110))
-        healthy.wait_for(lambda: len(healthy.events()) == 120, "all records")
-        self.wait_for_queue("g_1", waiting=0, locked=0, dead=0)
-
     def test_a_lone_key_pays_neither_for_a_broken_program_nor_for_a_temporary_failure(self) -> None:
         self.start(*ONE_DELIVERY)
         self.write("a good", "a good", "a bad", "a good")
