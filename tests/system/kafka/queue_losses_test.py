@@ -31,6 +31,11 @@ class LossesTest(QueueCase):
         self.assertTrue(self.rest("settleRecords", {verdict: [record["receipt"]]}, scope="kafka", id=group)["done"])
         return record["offset"]
 
+    def send_request(self, request: bytes) -> None:
+        with connect(self.brokers) as peer:
+            peer.sendall(struct.pack(">i", len(request)) + request)
+            self.assertTrue(peer.recv(1))
+
     def check_refusal(self, group: str) -> None:
         workers = self.workers("confluent", group, 1, 0, 0)
         wait_for(lambda: "may have taken this share group" in self.node.log_tail(), "the refusal")
@@ -113,7 +118,9 @@ class LossesTest(QueueCase):
         self.create_topic("jobs", 1, "--set", "cleanup.policy=compact")
         self.create_queue("g", "--order", "key")
         self.produce(3, 1)
-        self.cli("stream", "update", "kafka/jobs", "--partitions", 2, "--yes")
+        # Only Kafka's CreatePartitions enlarges a compacted topic with records.
+        self.send_request(struct.pack(">hhihih4siii?", 37, 0, 0, -1, 1, 4, b"jobs", 2, -1, 60_000, False))
+        self.assertIn(b"2 partitions", self.cli("stream", "describe", "kafka/jobs"))
         self.assertEqual(self.finish_one("g"), 0)
         self.cli("storage", "erase")
         self.assertEqual(self.finish_one("g"), 2)
@@ -230,10 +237,7 @@ class LossesTest(QueueCase):
 
     def test_delete_records_in_a_prelude_reaches_the_window(self) -> None:
         def delete_records() -> None:
-            request = struct.pack(">hhihih4siiqi", 21, 0, 0, -1, 1, 4, b"jobs", 1, 0, 10**15 - 1, 60_000)
-            with connect(self.brokers) as peer:
-                peer.sendall(struct.pack(">i", len(request)) + request)
-                self.assertTrue(peer.recv(1))
+            self.send_request(struct.pack(">hhihih4siiqi", 21, 0, 0, -1, 1, 4, b"jobs", 1, 0, 10**15 - 1, 60_000))
 
         self.fill_two_segments()
         self.check_deletion_from_window(delete_records)
@@ -277,9 +281,7 @@ class LossesTest(QueueCase):
         self.truncate()
         # AlterShareGroupOffsets makes the group at offset 0. Unlike the command, it opens no queue.
         request = struct.pack(">hhihx", 91, 0, 0, -1) + b"\2g\2\5jobs\2" + struct.pack(">iq3x", 0, 0)
-        with connect(self.brokers) as peer:
-            peer.sendall(struct.pack(">i", len(request)) + request)
-            self.assertTrue(peer.recv(1))
+        self.send_request(request)
         self.produce(5, 1)
         self.truncate()
         self.await_drop("5")
