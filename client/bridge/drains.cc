@@ -8,7 +8,16 @@ namespace millrace::client {
 
 void Drains::add(DrainPtr drain) {
     note_write(*drain);
+    if (home_.is_here()) {
+        open_.insert(std::move(drain));
+        return;
+    }
     post(home_.executor, [this, drain = std::move(drain)] { open_.insert(drain); });
+}
+
+Task<bool> Drains::finish_all() {
+    is_finishing_ = true;
+    return wait_for({open_.begin(), open_.end()});
 }
 
 void Drains::finish(DrainPtr drain) {

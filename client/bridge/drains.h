@@ -57,7 +57,9 @@ public:
     void finish(DrainPtr drain);
 
     // Returns false if a drain has not ended in time.
-    Task<bool> finish_all() { return wait_for({open_.begin(), open_.end()}); }
+    Task<bool> finish_all();
+    // Whether finish_all() has begun. It would miss a drain that is added now.
+    bool is_finishing() const { return is_finishing_; }
     void give_up_all() {
         for (const DrainPtr& drain : open_) drain->give_up();
     }
@@ -73,6 +75,7 @@ private:
     std::set<DrainPtr> open_;
     std::atomic<std::uint64_t> waits_ = 0;  // that have begun; any thread reads this
     std::uint64_t expired_wait_ = 0;        // the number of the newest wait that has run out
+    bool is_finishing_ = false;
     Signal ended_;
 };
 

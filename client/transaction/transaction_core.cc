@@ -92,6 +92,8 @@ Task<Result<std::shared_ptr<TransactionCore>>> TransactionalWriterCore::start(
         co_return Error{ErrorCode::kInternal, "the controller names no segments for transaction " + id.to_string()};
     }
     MR_CO_TRY(TopicKeys keys, co_await topic_.keys(client_, stream_, parents.front().id));
+    // Nothing would end its pings, for which the client's destructor waits.
+    if (client_.drains.is_finishing()) co_return Error{ErrorCode::kClosed, "the client is closed"};
     auto transaction = std::make_shared<TransactionCore>(shared_from_this(), id, parents);
     transaction->events_->set_topic(keys);
     // Run the pings in the client's gate, so that a commit does not wait for a ping in flight.

@@ -411,6 +411,17 @@ TEST_F(AsioCalls, TheLoopTheClientAndItsObjectsEndInAnyOrder) {
     } while (std::ranges::next_permutation(order).found);
 }
 
+TEST_F(AsioCalls, LeaveNoTransactionOpenThatBeginsWhileTheClientCloses) {
+    net::io_context loop;
+    const auto output = client_->create_transactional_writer(stream_).value();
+    auto begun = net::co_spawn(loop, asio::begin(*output), net::use_future);
+    loop.poll();
+    client_.reset();
+    loop.run();
+    const auto transaction = begun.get();
+    EXPECT_FALSE(transaction.ok() && (*transaction)->write("key", "event").ok());
+}
+
 TEST_F(AsioCalls, EndWhenTheirClientIsDestroyed) {
     const auto reader = client_->create_reader(stream_).value();
     const auto member = client_->groups().join(group_).value();
