@@ -58,6 +58,9 @@ struct BookieOptions {
     std::uint64_t reserve_bytes = 32ull * 1024 * 1024;
     // See ReserveFile::fit().
     std::uint64_t leave_free_bytes = 0;
+    // Long-term storage is on the same disk. The journal then leaves room for one more copy of its ledgers, because it
+    // cannot shrink before the storage has their events.
+    bool shares_disk_with_storage = false;
     // Memory for the requests and responses of all connections to the port.
     std::size_t memory_bytes = 64ull * 1024 * 1024;
     // Under a steady trickle of entries, each may wait this long to share a sync with later ones. 0: none waits.

@@ -198,6 +198,15 @@ TEST_F(BookieTest, AFullDiskTakesEntriesThatMakeRoomAndKeepsSomeForSmallOnes) {
     EXPECT_EQ(add(2, entry + 1, "small", Purpose::kMakesRoom), name_of(ErrorCode::kFenced));
 }
 
+TEST_F(BookieTest, LeavesRoomForItsLedgersInAStorageOnTheSameDisk) {
+    options.shares_disk_with_storage = true;
+    node.disk().options().capacity_bytes = 32 * kMiB;
+    ASSERT_EQ(code(open()), "ok");
+    fill_until_refused(1);
+    EXPECT_GT(bookie->ledgers().at(0).bytes, 8 * kMiB);
+    EXPECT_GE(32 * kMiB - node.disk().used_bytes(), bookie->ledgers().at(0).bytes);
+}
+
 TEST_F(BookieTest, LimitsTheNumberOfLedgers) {
     std::int64_t ledger = 0;
     while (ledger < 2000 && add(ledger, 0, header()) == "ok") ++ledger;

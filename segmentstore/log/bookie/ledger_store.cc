@@ -64,6 +64,8 @@ LedgerStore::LedgerStore(Runtime runtime, BookieOptions options) : runtime_{runt
     variant.numbers_only_rise = true;
     variant.yields_between_commits = false;
     variant.gather_max = options_.gather_max;
+    if (options_.shares_disk_with_storage)
+        variant.backlog_bytes = [this] { return ledger_bytes() + journal_->room_in_hand(); };
     variant.on_entry = [this](std::uint32_t lane, log::Index index, ByteView body) {
         if (const auto name = name_of_entry(body)) replayed_[lane].push_back({index.number(), *name});
     };

@@ -178,6 +178,7 @@ private:
     Task<bool> pause(std::chrono::nanoseconds duration);
     Task<void> watch_space();
     Task<void> check_disk();
+    std::uint64_t ledger_bytes() const;
     bool is_full() const;
     bool reserve_takes(std::uint64_t bytes) const;
     void note_commit(std::chrono::nanoseconds took);

@@ -68,8 +68,12 @@ Task<void> LedgerStore::watch_space() {
 
 Task<void> LedgerStore::check_disk() {
     const Result<DiskSpace> disk = co_await runtime_.disk.space(options_.directory);
-    if (disk) disk_room_ = disk->free - std::min({disk->free, options_.keep_free_bytes, disk->total / 8});
-    if (disk) disk_bytes_ = disk->total;
+    if (disk) {
+        const std::uint64_t kept = std::min(options_.keep_free_bytes, disk->total / 8) +
+                                   (options_.shares_disk_with_storage ? ledger_bytes() : 0);
+        disk_room_ = disk->free - std::min(disk->free, kept);
+        disk_bytes_ = disk->total;
+    }
     journal_->prepare_next_file();
     pinning_lanes_.clear();
     journal_->ask_for_truncation();
@@ -78,6 +82,12 @@ Task<void> LedgerStore::check_disk() {
     metrics_.damaged_ledgers.set(static_cast<double>(now.damaged_ledgers));
     metrics_.used_bytes.set(static_cast<double>(now.used_bytes));
     metrics_.free_bytes.set(static_cast<double>(now.free_bytes));
+}
+
+std::uint64_t LedgerStore::ledger_bytes() const {
+    std::uint64_t bytes = 0;
+    for (const auto& [id, ledger] : ledgers_) bytes += ledger->bytes;
+    return bytes;
 }
 
 // The journal learns that it cannot get another file long before it needs one. Ordinary adds then stop a little before

@@ -32,6 +32,7 @@ FilePool::FilePool(Runtime runtime, const JournalOptions& options, const Journal
     : runtime_{runtime},
       options_{options},
       format_version_{variant.format_version},
+      backlog_bytes_{variant.backlog_bytes},
       events_{std::move(events)},
       reserve_{runtime_.disk, options_.directory, "reserve", options_.reserve_bytes} {}
 
@@ -140,13 +141,18 @@ std::uint64_t FilePool::bytes_to_limit() const {
     return left / options_.file_bytes * options_.file_bytes + spare_bytes();
 }
 
+// On a shared disk, the two other replicas make their files at the same moment, and long-term storage needs a fourth.
+std::uint64_t FilePool::free_bytes_needed(std::uint64_t file_bytes) const {
+    return keep_free_bytes_ + (backlog_bytes_ ? backlog_bytes_() + 4 * file_bytes : file_bytes);
+}
+
 bool FilePool::disk_takes_a_file() const {
-    return disk_free_ >= std::min(options_.file_bytes, kFirstFileBytes) + keep_free_bytes_;
+    return disk_free_ >= free_bytes_needed(std::min(options_.file_bytes, kFirstFileBytes));
 }
 
 // Returns the size of the next file, which is small on a nearly full disk. kNoSpace explains the shortage.
 Result<std::uint64_t> FilePool::next_file_bytes(bool small) const {
-    const bool all = !small && disk_free_ >= options_.file_bytes + keep_free_bytes_;
+    const bool all = !small && disk_free_ >= free_bytes_needed(options_.file_bytes);
     const std::uint64_t file_bytes = all ? options_.file_bytes : std::min(options_.file_bytes, kFirstFileBytes);
     if (options_.total_bytes_max != 0 && total_bytes_ + file_bytes > options_.total_bytes_max) {
         return Error{ErrorCode::kNoSpace, "the journal has " + std::to_string(total_bytes_) + " of at most " +
@@ -155,7 +161,7 @@ Result<std::uint64_t> FilePool::next_file_bytes(bool small) const {
     if (!disk_takes_a_file()) {
         return Error{ErrorCode::kNoSpace, "the disk of " + options_.directory + " has " + std::to_string(disk_free_) +
                                               " free bytes, the next journal file needs " +
-                                              std::to_string(file_bytes + keep_free_bytes_)};
+                                              std::to_string(free_bytes_needed(file_bytes))};
     }
     return file_bytes;
 }
@@ -309,7 +315,8 @@ Task<void> FilePool::dispose_of(SealedFile file) {
         // An older process's file may share blocks with a copy-on-write clone, so overwriting it could need new space.
         const bool ours = file.item.file_seq >= recyclable_from_;
         // On a nearly full disk, free the space instead: long-term storage, for example, may need it.
-        const bool disk_has_room = !looked || disk_free_ >= keep_free_bytes_;
+        const bool disk_has_room =
+            !looked || disk_free_ >= (backlog_bytes_ ? free_bytes_needed(options_.file_bytes) : keep_free_bytes_);
         return ours && disk_has_room && file.disk_bytes == options_.file_bytes &&
                (options_.total_bytes_max == 0 || total_bytes_ <= options_.total_bytes_max);
     };

@@ -104,6 +104,7 @@ private:
     Task<bool> prepare_from_spare();
     Task<Result<void>> prepare_from_reserve(std::uint64_t first_batch_bytes);
     Result<std::uint64_t> next_file_bytes(bool small = false) const;
+    std::uint64_t free_bytes_needed(std::uint64_t file_bytes) const;
     bool disk_takes_a_file() const;
     Task<Result<void>> check_disk();
     // Whether space has become available since a file creation failed.
@@ -122,6 +123,7 @@ private:
     Runtime runtime_;
     const JournalOptions& options_;
     const std::uint32_t format_version_;
+    const std::function<std::uint64_t()> backlog_bytes_;
     const Events events_;
     StoreUuid store_{};
     std::uint64_t keep_free_bytes_ = 0;

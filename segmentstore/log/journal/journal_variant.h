@@ -36,6 +36,8 @@ struct JournalVariant {
     bool yields_between_commits = true;
     // The longest wait for more entries before a sync (gathering.h).
     std::chrono::nanoseconds gather_max{0};
+    // Set if the entries will move to long-term storage on the same disk. New files leave this much more free.
+    std::function<std::uint64_t()> backlog_bytes = nullptr;
     // Called during recovery for each intact entry, in order. The entry may turn out to be truncated.
     std::function<void(std::uint32_t log, Index index, ByteView body)> on_entry = nullptr;
     // Called with the duration of each group commit.

@@ -139,6 +139,7 @@ private:
     std::optional<recovery::CopyKeeper> copy_keeper_;
     std::optional<controller::ClusterChanges> group_changes_;
     NodeProcessMetrics metrics_;
+    bool shares_disk_ = false;  // the journal and long-term storage do
     bool ending_ = false;
 };
 
@@ -191,6 +192,9 @@ Task<Result<void>> NodeServer::start() {
     MR_LOG_INFO("joined the cluster", {"zookeeper", *settings_.zookeeper}, {"node", id});
     if (joined.storage) {
         storage::limit_uploads(*joined.storage, settings_.memory_shares().uploads);
+        const std::string objects{storage::directory_of_place(joined.storage->place())};
+        shares_disk_ = co_await run_blocking(runtime_.blocking,
+                                             [&] { return journal_shares_disk(settings_.data_dir->text, objects); });
         co_await joined.storage->keep_space(kStorageReserve, kStorageKeepFree, Headroom::kLeftFree);
         MR_CO_TRY_VOID(co_await guard_storage(joined, id));
     }
@@ -338,6 +342,7 @@ Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
                       }});
     if (settings_.is_store) {
         NodeBookieOptions bookie = bookie_options(settings_, joined.settings);
+        bookie.store.shares_disk_with_storage = shares_disk_;
         bookie.before_serving = [this](bookie::Bookie& opened) { return disk_->claim(opened); };
         bookie.network = &security_.ledger_network();
         bookie.apache_network = &security_.apache_network(settings_.bookkeeper_tls->word == "on");
