@@ -124,8 +124,9 @@ Task<Result<void>> FileStorage::admit(Claim claim, std::uint64_t bytes) {
         co_await fill_reserve();
     if (claim != Claim::kOrdinary) {
         if (!co_await reserve_.is_tight(bytes)) co_return ok();
-        const bool is_given = co_await make_space(ErrorCode::kNoSpace, claim, bytes);
-        if (is_given || claim == Claim::kProves) co_return ok();
+        (void)co_await make_space(ErrorCode::kNoSpace, claim, bytes);
+        // A reserve that has reached its limit may have given only a part.
+        if (reserve_.held() > reserve_left_by(claim, reserve_.bytes()) || claim == Claim::kProves) co_return ok();
         co_return no_space();
     }
     if (budget_ < bytes) {
