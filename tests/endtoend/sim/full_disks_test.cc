@@ -29,8 +29,9 @@ protected:
     void fill_disks() {
         for (const std::uint32_t node : {1, 2, 3}) nodes_->machine(node).disk().fill_up();
     }
-    void fill_storage(std::uint64_t leave) {
-        nodes_->storage().set_capacity(nodes_->storage().used_bytes() + leave + 4 * kMebibyte, 4 * kMebibyte);
+    // Windows have used up their quarter of its reserve.
+    void fill_storage() {
+        nodes_->storage().set_capacity(nodes_->storage().used_bytes() + 3 * kMebibyte, 4 * kMebibyte);
     }
     void write_until_refused() {
         for (int round = 0; round < 100 && writes_within(20s, kEventBytes); ++round) world_.run_for(500ms);
@@ -70,8 +71,8 @@ protected:
 };
 
 TEST_F(FullCluster, ReadsAndTruncatesAfterRestartsAndThenItsWritersContinue) {
+    fill_storage();
     for (int round = 0; round < 24; ++round) ASSERT_TRUE(writes_within(5s, kEventBytes));
-    fill_storage(0);
     fill_disks();
     ASSERT_NO_FATAL_FAILURE(write_until_refused());
     for (int restart = 0; restart < 4; ++restart) {
@@ -99,7 +100,7 @@ TEST_F(FullCluster, ReadsAndTruncatesAfterRestartsAndThenItsWritersContinue) {
 
 // The nodes admit these events before they can know that the bookies are full, and no reserve could hold them.
 TEST_F(FullCluster, DropsTheEventsThatItHasAdmittedSoThatADeletionCanPass) {
-    fill_storage(0);
+    fill_storage();
     fill_disks();
     EXPECT_FALSE(writes_within(20s, kMebibyte));
     EXPECT_GT(sim::probe_count("ledger.refused_entries_dropped"), 0u);

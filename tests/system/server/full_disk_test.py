@@ -10,7 +10,7 @@ import time
 import unittest
 
 from lib import ROOT, tiers
-from lib.harness import PATIENCE_S, SystemTest, run, spawn, store_plain, wait_for
+from lib.harness import PATIENCE_S, SystemTest, bytes_below, run, spawn, store_plain, wait_for
 from lib.kafka import KafkaCase, kcat
 from lib.nodes import NUMBERS, ClusterCase
 from lib.raw_frames import DATA_APPENDED, Connection, append_block, event
@@ -352,7 +352,8 @@ class FullClusterTest(OnSmallDisk, ClusterCase):
     def test_a_cluster_on_one_disk(self) -> None:
         """ZooKeeper, the nodes and their storage share a disk, as in Compose. Events fill it, and then other files."""
         self.disk("512m")
-        nodes = self.cluster("--containers", "4", name="disk/cluster", log="built-in").start()
+        options = ("--containers", "4", "--retention-period-seconds", "1s")
+        nodes = self.cluster(*options, name="disk/cluster", log="built-in").start()
         self.at = nodes[1]
         self.cli("scope", "create", "s")
         for stream in ("large", "kept", "old", "gone"):
@@ -360,20 +361,28 @@ class FullClusterTest(OnSmallDisk, ClusterCase):
             self.cli("write", f"s/{stream}", stdin=b"x\n")
         self.cli("table", "create", "s/table")
         self.cli("table", "put", "s/table", "k", "v")
-        count = 400
+
+        def is_full() -> bool:
+            return "too many bookies are nearly full" in str(self.health())
+
+        def read(stream: str) -> set[bytes]:
+            return {line[:6] for line in self.done(nodes.run("read", stream)).out.splitlines()}
+
         with open(self.path("lines"), "wb") as out:
-            out.writelines(b"%06d %s\n" % (number, b"x" * 999_984) for number in range(count))
+            out.writelines(b"%06d %s\n" % (number, b"x" * 999_984) for number in range(320))
         writer = self.enterContext(
             spawn("write", "s/large", out.name, "--key-field", "1", controller=nodes.controllers)
         )
         self.addCleanup(writer.kill)
-        self.degraded("long-term storage: ")
-        self.degraded("bookie: too many bookies are nearly full")
+        wait_for(
+            lambda: bytes_below(self.path("disk/cluster/storage")) > 128 * MIB and is_full(),
+            "the events to fill the disk",
+            seconds=5 * PATIENCE_S,
+            pause_s=0.5,
+        )
         self.assertIsNone(nodes.ensemble.zookeeper.process.poll(), "the nodes have left ZooKeeper no space")
 
-        def read(stream: str) -> bytes:
-            return self.done(nodes.run("read", stream)).out
-
+        stored = read("s/large")
         for _ in range(2):
             for number in NUMBERS:
                 nodes.kill(number)
@@ -384,14 +393,16 @@ class FullClusterTest(OnSmallDisk, ClusterCase):
             wait_for(lambda: shutil.disk_usage(self.path("disk")).free > 0, "the nodes to release space")
             nodes.ensemble.start_zookeeper()
             nodes.wait_until_shared_by(*NUMBERS)
-            self.assertEqual(read("s/kept"), b"x\n")
+            self.assertLessEqual(stored, read("s/large"))
         self.assertIn(b"large", self.cli("stream", "list", "s", "-l").out)
         self.delete(["gone"])
         self.cli("table", "delete", "s/table")
         self.cli("stream", "update", "s/old", "--retention", "time", "--keep-at-least", "1s")
+        wait_for(lambda: not read("s/old"), "retention to go on", pause_s=0.5)
+        self.assertTrue(is_full())
 
-        def make_room():
-            if "bookies are nearly full" in str(self.health()):
+        def make_room() -> bool:
+            if is_full():
                 self.cli("stream", "truncate", "s/large", "--at", "tail")
             return writer.poll() is not None
 
@@ -400,7 +411,7 @@ class FullClusterTest(OnSmallDisk, ClusterCase):
         self.cli("stream", "truncate", "s/large", "--at", "tail")
         self.cli("storage", "erase")
         self.serving_again()
-        self.assertEqual(read("s/kept"), b"x\n")
+        self.assertEqual(read("s/kept"), {b"x"})
 
 
 if __name__ == "__main__":
