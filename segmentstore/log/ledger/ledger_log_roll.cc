@@ -239,11 +239,10 @@ std::string LedgerLog::request_to_roll() const {
     }
     if (context_.watch.can_spread_better(current_->members) && !MR_MUTANT("ledger.crowded_stays_current"))
         return "its copies can spread over more zones";
-    const bool is_young = context_.runtime.clock.now() - current_since_ < kPinningAge;
-    if (is_young) return "";
     if (context_.options.lacks_room() && appender_.counted_bytes() >= kOpenBytesWhenShort)
         return "the bookies lack room";
-    return context_.watch.is_pinning(current_->id) ? "a bookie needs the ledger's space" : "";
+    const bool is_young = context_.runtime.clock.now() - current_since_ < kPinningAge;
+    return !is_young && context_.watch.is_pinning(current_->id) ? "a bookie needs the ledger's space" : "";
 }
 
 Task<void> LedgerLog::roll_loop() {
