@@ -399,7 +399,7 @@ class FullClusterTest(OnSmallDisk, ClusterCase):
         self.cli("table", "delete", "s/table")
         self.cli("stream", "update", "s/old", "--retention", "time", "--keep-at-least", "1s")
         wait_for(lambda: not read("s/old"), "retention to go on", pause_s=0.5)
-        self.assertTrue(is_full())
+        wait_for(is_full, "the writer to wait", pause_s=0.5)
 
         def make_room() -> bool:
             if is_full():
