@@ -245,6 +245,20 @@ struct Planner {
             settings[kTopicsSetting] = "named";
     }
 
+    // A queue keeps the name of a deleted topic, and would read a later topic of that name.
+    Result<void> add_deleted_topics(QueueSetup& queue, const records::KafkaGroup& now) const {
+        records::KafkaGroupsRequest request;
+        request.set_action(records::KafkaGroupsRequest::DESCRIBE);
+        request.set_scope(now.scope());
+        request.set_group(now.id());
+        request.set_only_checks(true);
+        MR_TRY(const records::KafkaGroups stored, call_kafka_groups(line, request));
+        for (const auto& topic : stored.groups(0).topics()) {
+            if (!names_topic(queue.creation, topic.name())) queue.creation.add_topics()->set_name(topic.name());
+        }
+        return ok();
+    }
+
     Result<void> visit(const QueueSetup& wanted) {
         using Request = records::KafkaGroupsRequest;
         const std::string& scope = wanted.creation.scope();
@@ -257,23 +271,26 @@ struct Planner {
             return refused_change(name + " is a consumer group on the server");
         QueueSetup next = wanted;
         if (!is_new) choose_topics_rule(next.creation, now);
+        QueueSetup current = setup_of(now);
+        if (!is_new && next.creation.settings().contains(kafka::groups::kTopicsSetting) &&
+            !next.creation.topics().empty())
+            MR_TRY_VOID(add_deleted_topics(current, now));
         Request removal;
         removal.set_action(Request::REMOVE_TOPICS);
         removal.set_scope(scope);
         removal.set_group(wanted.creation.group());
-        for (const auto& topic : now.topics()) {
-            if (std::ranges::count(wanted.creation.topics(), topic.name(), &records::KafkaGroup::Topic::name) == 0)
-                removal.add_topics()->set_name(topic.name());
+        for (const auto& topic : current.creation.topics()) {
+            if (!names_topic(wanted.creation, topic.name())) removal.add_topics()->set_name(topic.name());
         }
         Request reset = wanted.creation;
         reset.clear_topics();
         for (const auto& topic : wanted.creation.topics()) {
-            if (std::ranges::count(now.topics(), topic.name(), &records::KafkaGroup::Topic::name) > 0) continue;
+            if (names_topic(now, topic.name())) continue;
             MR_TRY(const StreamSetup source, future_stream({scope, stream_of_topic(topic.name())}));
             if (source.topic != topic.name()) return refused_change("'" + topic.name() + "' is no topic");
             *reset.add_topics() = topic;
         }
-        const std::string changed = differences(setup_of(now), next);
+        const std::string changed = differences(removal.topics().empty() ? setup_of(now) : current, next);
         if (!is_new && changed.empty()) return ok();
         if (next.creation.topics().empty() && (is_new || !removal.topics().empty()))
             return refused_change("a queue needs topics, as in 'topics: [orders]'");
@@ -306,6 +323,7 @@ struct Planner {
                 if (!one.topics().empty()) requests.push_back(one);
             }
             for (const auto& topic : removal.topics()) {
+                if (!names_topic(now, topic.name())) continue;
                 MR_TRY(const std::string loss, topic_removal(now, topic.name(), false));
                 add_losses({{loss}});
             }

@@ -171,10 +171,6 @@ OldOffsets old_offsets(const records::KafkaGroup& group, const KafkaRequest& cha
     return old;
 }
 
-bool names_topic(const auto& message, const std::string& name) {
-    return std::ranges::count(message.topics(), name, &records::KafkaGroup::Topic::name) > 0;
-}
-
 Result<void> check_new_topics(StreamManager& streams, const records::KafkaGroup& group, const KafkaRequest& change) {
     const auto target = group.settings().find(kDeadLetterSetting);
     for (const auto& topic : change.topics()) {

@@ -3,6 +3,7 @@
 // The parts of `millrace group` that concern Kafka's groups and queues.
 #pragma once
 
+#include <algorithm>
 #include <optional>
 #include <string>
 #include <vector>
@@ -28,6 +29,11 @@ struct ShareGroupWords {
     bool is_subscriber = false;
     std::vector<std::string> removed_topics{};
 };
+
+// `message` is a group or a request.
+bool names_topic(const auto& message, const std::string& name) {
+    return std::ranges::count(message.topics(), name, &records::KafkaGroup::Topic::name) > 0;
+}
 
 // Parses SCOPE/ID. The id may be any text.
 Result<GroupName> parse_kafka_group(const std::string& text);

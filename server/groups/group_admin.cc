@@ -360,7 +360,7 @@ GroupAdmin::Answer GroupAdmin::serve_group(const Caller& caller, Request request
                                    "' needs READ on every topic of the group, or must name the topics to move";
     const bool hides_topics = std::ranges::any_of(
         group.topics(), [&](const auto& topic) { return !may_read_topic(caller, request.scope(), topic.name()); });
-    if (action == Request::DESCRIBE) {
+    if (action == Request::DESCRIBE && !request.only_checks()) {
         co_await local_.queues().add_statuses(*before, true);
         // A reset to the described ends would otherwise leave the hidden topics out without a word.
         if (hides_topics) before->add_troubles(only_named);

@@ -496,7 +496,7 @@ Task<Result<records::KafkaGroups>> LocalGroups::answer(GroupsRequest request) {
         co_return Error{ErrorCode::kAlreadyExists,
                         "Kafka group '" + key.scope + "/" + escaped_group_id(key.id) + "' exists already"};
     if (refusal) co_return Error{ErrorCode::kFailedPrecondition, refusal.why};
-    if (!only_configures) co_await add_lags(*reply.mutable_groups(0));
+    if (!only_configures && (changes || !request.only_checks())) co_await add_lags(*reply.mutable_groups(0));
     co_return reply;
 }
 

@@ -111,6 +111,16 @@ queues: {mail: {topics: [late], settings: {share.delivery.count.limit: 7}}}
         self.converge(exported)
         self.assertEqual(self.out("export shop"), exported)
 
+    def test_a_queue_loses_a_deleted_topic_that_the_file_lacks(self) -> None:
+        both = "scope: s\ntopics: {a: {}, b: {}}\nqueues: {q: {topics: [a, b]}}"
+        self.converge(both)
+        self.out("stream delete s/b --seal")
+        self.converge(both)
+        self.out("stream delete s/b --seal")
+        self.assertIn('topics: ["a","b"] -> ["a"]', self.converge(both.replace("[a, b]", "[a]")))
+        self.out("write s/b", EVENTS)
+        self.assertEqual(self.out("work s/q --until-idle 0 -- cat"), "")
+
     def test_a_scale_stays(self):
         text = "scope: s\nstreams: {a: {segments: 2}, b: {segments: 2}, c: {target-rate: 9MiB/s}}\ntopics: {t: {}}"
         self.converge(text)
