@@ -9,6 +9,7 @@
 #include "common/base/lines.h"
 #include "common/base/text.h"
 #include "common/base/text_file.h"
+#include "common/base/utf8.h"
 #include "common/schema/walk.h"
 
 namespace millrace::cli {
@@ -31,6 +32,7 @@ TableRows::TableRows(EventInput::Source source, TableText text, std::optional<Ro
               kTableLineBytesMax, "a line"},
       text_{text},
       columns_{text.with_secondary ? 3U : 2U},
+      needs_utf8_{format.value_or(RowFormat::kQuoted) == RowFormat::kQuoted},
       formats_{format ? std::vector{*format}
                       : std::vector{RowFormat::kEscaped, RowFormat::kQuoted, RowFormat::kPlain}} {}
 
@@ -200,6 +202,13 @@ Result<std::optional<TablePut>> TableRows::next() {
                 "quotes are text, or --format plain if both are text");
         }
         MR_TRY(Row row, std::move(*agreed));
+        // A spreadsheet may save a local code page, or UTF-16 without its mark. `table list` escapes such bytes.
+        const auto is_text = [](const std::string& one) { return is_utf8(one) && !one.contains('\0'); };
+        if (needs_utf8_ && !std::ranges::all_of(lines_ | std::views::take(row.lines), is_text)) {
+            return schema::invalid(
+                "the encoding is ambiguous, because this is not UTF-8 text. Save the file as UTF-8, or convert it, as "
+                "with 'iconv -f WINDOWS-1252 -t UTF-8 FILE'. To store the bytes as they are, add --format plain");
+        }
         lines_.erase(lines_.begin(), lines_.begin() + static_cast<std::ptrdiff_t>(row.lines));
         lines_done_ += row.lines;
         if (row.cells.empty()) continue;

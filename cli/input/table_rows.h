@@ -61,6 +61,7 @@ private:
     std::deque<std::string> lines_;
     const TableText text_;
     const std::size_t columns_;
+    const bool needs_utf8_;  // the input may be a spreadsheet's
     std::vector<RowFormat> formats_;
     bool is_from_desktop_ = false;  // it has a byte order mark or a CR
     std::uint64_t number_ = 0;

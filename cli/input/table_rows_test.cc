@@ -45,6 +45,9 @@ TEST(TableRows, LoadAsASpreadsheetShowsThemOrNameTheDoubt) {
              {"a\t1\nb\tC:\\temp\\new\r\n", "a=1;2: a backslash is ambiguous"},
              {"a\t\"x\"\r\n", "1: the quotes around a cell are ambiguous"},
              {"a\t\"x\ny\"\nno tab\n", "a=x\ny;3: a tab is missing"},
+             {"a\t1\r\nb\tcaf\xE9\r\n", "a=1;2: the encoding is ambiguous"},
+             {"a\t\"x\n\xE9\"\r\n", "1: the encoding is ambiguous"},
+             {"k\0\t\0v\0\r\0\n\0"s, "1: the encoding is ambiguous"},
              {"a\t1\tnote\n", "1: there are too many columns"},
              {"a\t1\r  \rb\t\"x\ry\"\r", "a=1;b=x\ny;"}}) {
         EXPECT_EQ(loaded(input), wanted);
@@ -52,6 +55,8 @@ TEST(TableRows, LoadAsASpreadsheetShowsThemOrNameTheDoubt) {
     EXPECT_EQ(loaded("a\t\"\\t\"", RowFormat::kEscaped), "a=\"\t\";");
     EXPECT_EQ(loaded("a\t\"\\t\"", RowFormat::kQuoted), "a=\\t;");
     EXPECT_EQ(loaded("a\t\"\\t\"", RowFormat::kPlain), "a=\"\\t\";");
+    EXPECT_EQ(loaded("a\t\xE9", RowFormat::kQuoted), "1: the encoding is ambiguous");
+    EXPECT_EQ(loaded("a\t\xE9", RowFormat::kPlain), "a=\xE9;");
     EXPECT_EQ(loaded("a\t\"x\n", RowFormat::kQuoted), "1: a cell opens a quote that does not close");
 }
 
