@@ -98,11 +98,15 @@ Task<Result<void>> check_holds_events(segments::Segments& stores, StreamName nam
     co_return ok();
 }
 
+bool is_compacted(const StreamRecord& record) {
+    return record.has_topic() && to_partition_settings(store::settings_of(record.topic()), 0).compacts;
+}
+
 // Compaction works within a partition, so no later record or tombstone would replace the value of a key that has moved.
 Task<Result<void>> check_keeps_keys(segments::Segments& stores, Executor& executor, StreamName name,
                                     const StreamRecord& record, std::int32_t partitions, Deadline deadline) {
+    if (!is_compacted(record)) co_return ok();
     const TopicSettings settings = store::settings_of(record.topic());
-    if (!to_partition_settings(settings, 0).compacts) co_return ok();
     const std::vector<SegmentId> ids = store::segment_for_each_partition(record);
     const auto check_is_empty = [&](std::size_t index) -> Task<Result<void>> {
         const std::string segment = segment_name(name, ids[index]);
@@ -193,7 +197,9 @@ Task<Result<records::Topic>> Service::partition_topic(records::TopicRequest requ
         MR_CO_TRY_VOID(co_await engine_.hold_transactions(name, now));
         if (!transactions_by) transactions_by = Deadline::after(runtime_.clock, workflow::kTransactionsWait);
         const auto wait = std::chrono::ceil<std::chrono::milliseconds>(transactions_by->when() - runtime_.clock.now());
-        now.mutable_partitioning()->set_until_ms(now_ms() + wait.count() + 1);
+        // An open transaction may bring the first records. So the workflow must not wait for it: this call looks again.
+        const bool must_stay_empty = request.keeps_keys() && is_compacted(record);
+        now.mutable_partitioning()->set_until_ms(must_stay_empty ? 0 : now_ms() + wait.count() + 1);
         if (!before) before = record;
         co_return Decision{
             .record = std::move(now), .on_stored = [&] { has_run = true; }, .waits = true, .repeats = true};

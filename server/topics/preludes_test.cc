@@ -368,6 +368,36 @@ TEST_P(PreludeTest, WaitsForOpenTransactionsAndHoldsNewOnes) {
     EXPECT_EQ(produce(connect(), "t", batch_of({"new"})).base_offset, kOffsetAfterPrelude);
 }
 
+TEST_P(PreludeTest, KeepsTheKeysOfRecordsThatArriveWhileAGrowthWaits) {
+    ASSERT_TRUE(partition().ok());
+    records::TopicRequest request;
+    request.set_scope("kafka");
+    request.set_topic("t");
+    request.add_settings()->set_name("cleanup.policy");
+    request.mutable_settings(0)->set_value("compact");
+    ASSERT_TRUE(call_controller({std::string{proto::kChangeTopicMethod}, request.SerializeAsString(), {}, {}}).ok());
+    request.clear_settings();
+    request.set_keeps_keys(true);
+    const auto grow = [&](int count) {
+        request.set_partitions(count);
+        return rpc::Request{std::string{proto::kPartitionTopicMethod}, request.SerializeAsString(), {}, {}};
+    };
+    call_later(20s, "abortTransaction", begin_transaction());
+    EXPECT_TRUE(call_controller(grow(2)).ok()) << "the topic is still empty";
+
+    call_later(5s, "commitTransaction", begin_transaction());
+    std::string refusal;
+    world_.spawn([&]() -> Task<void> {
+        const Result<std::string> grown = co_await controller_call(grow(4));
+        if (!grown) refusal = grown.error().detail();
+    });
+    world_.run_for(2s);
+    EXPECT_EQ(produce(connect(), "t", batch_of({"value"}, {}, "key")).error_code, Code::kNone);
+    world_.run_for(40s);
+    EXPECT_THAT(refusal, HasSubstr("would keep its old value"));
+    EXPECT_EQ(segments().size(), 2u);
+}
+
 TEST_P(PreludeTest, WouldMeetATransactionWithoutTheRules) {
     begin_transaction();
     {
