@@ -2,8 +2,8 @@
 #
 # frontend: a client inside the server's process, and the JSON that the REST API and the commands share.
 millrace_library(frontend
-  SOURCES bookmark_json.cc
-    group_json.cc json_text.cc group_notes.cc kafka_groups.cc kafka_pages.cc local_calls.cc status_json.cc stream_json.cc
+  SOURCES bookmark_json.cc group_json.cc group_notes.cc json_text.cc kafka_groups.cc kafka_pages.cc local_calls.cc
+    status_json.cc stream_json.cc
   USES client cluster load proto rpc runtime
   LIBRARIES nlohmann_json::nlohmann_json)
 configure_file(version.h.in ${PROJECT_BINARY_DIR}/generated/server/frontend/version.h @ONLY)

@@ -98,6 +98,14 @@ bool lies_inside(const std::string& storage, const std::string& data_directory) 
            inner.stx_dev_major == outer.stx_dev_major && inner.stx_dev_minor == outer.stx_dev_minor;
 }
 
+bool journal_shares_disk(const std::string& data_directory, const std::string& storage) {
+    struct stat journal{};
+    struct stat objects{};
+    if (::stat((data_directory + "/journal").c_str(), &journal) != 0 && ::stat(data_directory.c_str(), &journal) != 0)
+        return false;
+    return ::stat(storage.c_str(), &objects) == 0 && journal.st_dev == objects.st_dev;
+}
+
 std::uint64_t history_place(const std::string& data_directory, const std::string& storage, const std::string& boot) {
     return boot.empty() ? 0 : place_of(data_directory, boot + storage);
 }

@@ -23,6 +23,9 @@ bool is_served(const std::string& data_directory);
 // directory then has its own. A link or a mount point may lead all copies to the same storage.
 bool lies_inside(const std::string& storage, const std::string& data_directory);
 
+// Whether a server's journal is, or will be, on the file system of the directory `storage`. It blocks.
+bool journal_shares_disk(const std::string& data_directory, const std::string& storage);
+
 // Identifies the pair of a locked data directory and a storage's place during the boot `boot`; 0 if that is unknown.
 std::uint64_t history_place(const std::string& data_directory, const std::string& storage, const std::string& boot);
 

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/node/process/node_disk.h"
 
-#include <sys/stat.h>
-
 #include "server/os/files.h"
 #include "server/process/server_process.h"
 
@@ -17,14 +15,6 @@ DiskGuardOptions disk_options(const NodeSettings& settings) {
             .trust = static_cast<std::uint64_t>(*settings.trust_disk),
             .session_timeout = *settings.session,
             .birth = [directory] { return birth_of(directory + "/journal"); }};
-}
-
-bool journal_shares_disk(const std::string& data_directory, const std::string& storage) {
-    struct stat journal{};
-    struct stat objects{};
-    if (::stat((data_directory + "/journal").c_str(), &journal) != 0 && ::stat(data_directory.c_str(), &journal) != 0)
-        return false;
-    return ::stat(storage.c_str(), &objects) == 0 && journal.st_dev == objects.st_dev;
 }
 
 Error damaged_journal(const Error& error, std::uint32_t node) {

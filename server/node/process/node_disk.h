@@ -11,9 +11,6 @@ namespace millrace::server {
 // Leaves `node`, `place` and `on_lost` to the caller.
 DiskGuardOptions disk_options(const NodeSettings& settings);
 
-// Whether the node's journal is, or will be, on the file system of the directory `storage`. It blocks.
-bool journal_shares_disk(const std::string& data_directory, const std::string& storage);
-
 // Adds what to do to the error of a journal that cannot be opened.
 Error damaged_journal(const Error& error, std::uint32_t node);
 
