@@ -10,7 +10,6 @@ namespace millrace {
 
 namespace {
 
-constexpr std::uint64_t kPartOfDisk = 16;
 constexpr std::uint64_t kPartLeftFree = 64;
 // Smaller allocations are not worth the system calls.
 constexpr std::uint64_t kLeastTaken = 64 * 1024;
@@ -19,9 +18,9 @@ constexpr std::uint64_t whole_blocks(std::uint64_t bytes) { return bytes / kDire
 
 }  // namespace
 
-Task<void> ReserveFile::fit(std::uint64_t bytes, std::uint64_t leave_free) {
+Task<void> ReserveFile::fit(std::uint64_t bytes, std::uint64_t leave_free, std::uint64_t part) {
     const Result<DiskSpace> space = co_await disk_.space(directory_);
-    bytes_ = space ? std::min(bytes, whole_blocks(space->total / kPartOfDisk)) : bytes;
+    bytes_ = space ? std::min(bytes, whole_blocks(space->total / part)) : bytes;
     leave_free_ = space ? std::min(leave_free, space->total / kPartLeftFree) : leave_free;
 }
 

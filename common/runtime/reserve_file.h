@@ -30,9 +30,10 @@ public:
     ReserveFile(Disk& disk, std::string directory, std::string_view name, std::uint64_t bytes)
         : disk_{disk}, directory_{std::move(directory)}, path_{directory_ + "/" + std::string{name}}, bytes_{bytes} {}
 
-    // Sets the full size to a 16th of the disk, at most `bytes`. Call it before the first fill().
+    static constexpr std::uint64_t kPartOfDisk = 16;
+    // Sets the full size to that `part` of the disk, at most `bytes`. Call it before the first fill().
     // The reserve and its owner leave `leave_free` bytes, at most a 64th of the disk, to programs that have no reserve.
-    Task<void> fit(std::uint64_t bytes, std::uint64_t leave_free = 0);
+    Task<void> fit(std::uint64_t bytes, std::uint64_t leave_free = 0, std::uint64_t part = kPartOfDisk);
     // Whether a write of `bytes` would take from that space. The owner should then release them first.
     Task<bool> is_tight(std::uint64_t bytes);
     // The owner has just freed `bytes`. The next fill() may take them, however little is free.

@@ -54,7 +54,7 @@ struct BookieOptions {
     std::uint64_t quota_bytes = 0;
     // New files leave this much of the file system free, or an 8th of it if that is less.
     std::uint64_t keep_free_bytes = log::JournalOptions::kKeepFreeBytes.initial;
-    // Space on top of the quota for takeovers and for entries that make room; a 16th of the disk at most.
+    // Space on top of the quota for takeovers and for entries that make room; half of the disk at most.
     std::uint64_t reserve_bytes = 32ull * 1024 * 1024;
     // See ReserveFile::fit().
     std::uint64_t leave_free_bytes = 0;

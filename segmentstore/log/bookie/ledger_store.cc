@@ -66,6 +66,9 @@ LedgerStore::LedgerStore(Runtime runtime, BookieOptions options) : runtime_{runt
     variant.gather_max = options_.gather_max;
     if (options_.shares_disk_with_storage)
         variant.backlog_bytes = [this] { return ledger_bytes() + journal_->room_in_hand(); };
+    // Takeovers may copy all that a small journal holds, so its reserve gets as much of the disk as its entries can. On
+    // the storage's disk, that is a quarter of a half, because three journals and the storage each have a copy.
+    variant.reserve_part = options_.shares_disk_with_storage ? 8 : 2;
     variant.on_entry = [this](std::uint32_t lane, log::Index index, ByteView body) {
         if (const auto name = name_of_entry(body)) replayed_[lane].push_back({index.number(), *name});
     };

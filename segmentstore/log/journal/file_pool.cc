@@ -33,6 +33,7 @@ FilePool::FilePool(Runtime runtime, const JournalOptions& options, const Journal
       options_{options},
       format_version_{variant.format_version},
       backlog_bytes_{variant.backlog_bytes},
+      reserve_part_{variant.reserve_part},
       events_{std::move(events)},
       reserve_{runtime_.disk, options_.directory, "reserve", options_.reserve_bytes} {}
 
@@ -42,7 +43,8 @@ Task<Result<void>> FilePool::open(const StoreUuid& store, std::uint64_t next_fil
     total_bytes_ = total_bytes;
     MR_CO_TRY(const DiskSpace disk, co_await runtime_.disk.space(options_.directory));
     keep_free_bytes_ = std::min(options_.keep_free_bytes, disk.total / 8);
-    if (options_.reserve_bytes > 0) co_await reserve_.fit(options_.reserve_bytes, options_.leave_free_bytes);
+    if (options_.reserve_bytes > 0)
+        co_await reserve_.fit(options_.reserve_bytes, options_.leave_free_bytes, reserve_part_);
     co_await reserve_.fill();
     co_return ok();
 }

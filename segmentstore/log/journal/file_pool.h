@@ -124,6 +124,7 @@ private:
     const JournalOptions& options_;
     const std::uint32_t format_version_;
     const std::function<std::uint64_t()> backlog_bytes_;
+    const std::uint64_t reserve_part_;
     const Events events_;
     StoreUuid store_{};
     std::uint64_t keep_free_bytes_ = 0;

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <functional>
 
+#include "common/runtime/reserve_file.h"
 #include "segmentstore/log/durable_log.h"
 #include "segmentstore/log/journal/format.h"
 
@@ -38,6 +39,8 @@ struct JournalVariant {
     std::chrono::nanoseconds gather_max{0};
     // Set if the entries will move to long-term storage on the same disk. New files leave this much more free.
     std::function<std::uint64_t()> backlog_bytes = nullptr;
+    // The reserve takes at most this part of the disk.
+    std::uint64_t reserve_part = ReserveFile::kPartOfDisk;
     // Called during recovery for each intact entry, in order. The entry may turn out to be truncated.
     std::function<void(std::uint32_t log, Index index, ByteView body)> on_entry = nullptr;
     // Called with the duration of each group commit.

@@ -41,8 +41,10 @@ namespace {
 // Space reserved in long-term storage for operations that free space, as in a standalone server.
 constexpr std::uint64_t kStorageReserve = 128 * 1024 * 1024;
 constexpr std::uint64_t kStorageKeepFree = 64 * 1024 * 1024;
-// After a crash, a takeover copies up to 4 MiB of each log, and a cluster has 16 logs by default.
-constexpr std::uint64_t kBookieReserve = 96 * 1024 * 1024;
+// After a crash, a takeover copies up to 4 MiB of each log into the bookies' reserves. The rest of a reserve is for the
+// copies that another crash wastes, and for the entries that free space.
+constexpr std::uint64_t kBookieReservePerLog = 4 * 1024 * 1024;
+constexpr std::uint64_t kBookieReserveRest = 32 * 1024 * 1024;
 constexpr std::chrono::seconds kReportClockEvery{10};
 constexpr std::chrono::seconds kAskVersionsEvery{60};
 constexpr const char* kOpenCluster =
@@ -73,7 +75,7 @@ NodeBookieOptions bookie_options(const NodeSettings& settings, const records::Cl
     options.store.file_bytes = settings.journal_file->bytes;
     options.store.quota_bytes = settings.journal_total->bytes;
     options.store.keep_free_bytes = settings.journal_keep_free->bytes;
-    options.store.reserve_bytes = kBookieReserve;
+    options.store.reserve_bytes = shared.containers() * kBookieReservePerLog + kBookieReserveRest;
     options.store.leave_free_bytes = Headroom::kLeftFree;
     options.store.gather_max = *settings.bookie_gather;
     options.store.memory_bytes = settings.memory_shares().bookie;
