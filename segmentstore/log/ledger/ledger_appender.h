@@ -26,6 +26,8 @@ struct LedgerContext {
     Runtime runtime;
     BookieWatch& watch;
     const LedgerLogsOptions& options;
+    // Whether a takeover has its turn to copy large entries into the bookies' reserves.
+    mutable bool is_copying = false;
 };
 
 // The answer of a log that is closing, or has ended with `failure`.

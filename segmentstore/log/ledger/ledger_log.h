@@ -107,6 +107,8 @@ private:
     // Waits until all members of the next ledger have its header. Prepares a ledger first, unless `is_prepared`.
     // Errors: kUnavailable, also when a member does not answer; those of OwnedRecord.
     Task<Result<void>> begin_ledger(bool is_prepared);
+    // Null if the copies need no turn, or the log is over. Otherwise the turn lasts as long as the result.
+    Task<std::shared_ptr<void>> take_turn_to_copy(const LedgerTail& tail);
     bool accepts_loss() const;
     // Returns the log's first gap below `end`, or `end`. REQUIRES: accepts_loss().
     Task<Result<log::Index>> find_gap(log::Index end);

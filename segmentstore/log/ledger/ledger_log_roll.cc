@@ -30,6 +30,7 @@ constexpr std::chrono::seconds kPinningAge = 2s;
 // A takeover copies the last entries of an open ledger. While the bookies lack room, a log ends a ledger of this size,
 // so that a restart takes little of their reserve.
 constexpr std::uint64_t kOpenBytesWhenShort = 256 * 1024;
+constexpr std::chrono::milliseconds kTurnLook = 10ms;
 // An owner whose ledger is fenced waits this long for ZooKeeper to name the process that fenced it.
 constexpr std::chrono::seconds kFencedTimeout = 2s;
 
@@ -93,12 +94,16 @@ Task<Result<void>> LedgerLog::recover() {
         tail.entries.clear();
     }
     Result<void> ready = co_await begun->wait();
+    std::shared_ptr<void> turn;
     while (!is_over()) {
         if (ready) {
+            turn = co_await take_turn_to_copy(tail);
+            if (is_over()) break;
             if (!co_await ask(loop_, [&] { return appender_.copy_forward(tail.entries); }))
                 ready = Error{ErrorCode::kUnavailable, "the new ledger has no quorum"};
         }
         if (ready) break;
+        turn = nullptr;
         if (!ready.error().is(ErrorCode::kUnavailable)) co_return ready;
         co_await pause(kRollRetry);
         if (!is_over()) ready = co_await begin_ledger(false);
@@ -125,11 +130,33 @@ Task<Result<void>> LedgerLog::recover() {
     tail_ = nullptr;
     if (!searches) unsearched_end_ = next();
     if (loses) report_loss(dropped);
+    if (turn && keeper_->record().ledgers.size() + 1 < kLedgersMax) {
+        // End the ledger with the copies, so that no later takeover copies them again.
+        const Result<void> rolled = co_await roll();
+        if (!rolled && !is_transient(rolled.error())) fail(rolled.error());
+        if (is_over()) co_return closed_error();
+    }
     ticker_ = context_.watch.every_tick([this] { look(); });
     gate_.spawn(context_.runtime.executor, [this] { return roll_loop(); });
     MR_LOG_INFO("log taken over", {"log", id_.number()}, {"epoch", epoch_.number()}, {"next", next().number()},
                 {"moved", tail.entries.size()}, {"ledger", current_->id.number()});
     co_return ok();
+}
+
+// A crash wastes the copies of each takeover that has not yet ended its ledger, and the reserves have no room for all
+// copies twice. So a process makes them for one log at a time.
+Task<std::shared_ptr<void>> LedgerLog::take_turn_to_copy(const LedgerTail& tail) {
+    std::uint64_t bytes = 0;
+    for (const Entry& entry : tail.entries)
+        for (const Bytes& piece : entry.payload) bytes += piece.size();
+    while (!is_over() && bytes >= kOpenBytesWhenShort && context_.options.lacks_room()) {
+        if (!std::exchange(context_.is_copying, true)) {
+            MR_PROBE("ledger.large_tail_copied");
+            co_return std::shared_ptr<bool>{&context_.is_copying, [](bool* is_copying) { *is_copying = false; }};
+        }
+        co_await pause(kTurnLook);
+    }
+    co_return nullptr;
 }
 
 bool LedgerLog::accepts_loss() const {

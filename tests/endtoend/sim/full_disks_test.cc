@@ -116,5 +116,44 @@ TEST_F(FullCluster, DropsTheEventsThatItHasAdmittedSoThatADeletionCanPass) {
     delete_stream();
 }
 
+// As many logs as by default, on small disks.
+class SmallFullCluster : public FullCluster {
+protected:
+    void SetUp() override {
+        SimNodes::Options options{.containers = 16, .log = cluster::LogKind::kBuiltIn};
+        options.bookie.store.reserve_bytes = 96 * kMebibyte;
+        start_with({.min_segments = kSegments}, options);
+        for (const std::uint32_t node : {1, 2, 3})
+            nodes_->machine(node).disk().options().capacity_bytes = 400 * kMebibyte;
+        ASSERT_NO_FATAL_FAILURE(restart_all());
+        ASSERT_TRUE(writes_within(10s));
+        ASSERT_EQ(nodes_->machine(1).disk().contents("/data/journal/reserve").size(), 96 * kMebibyte);
+    }
+};
+
+// Each log ends with the largest entries, which every takeover must copy until one has ended its ledger.
+TEST_F(SmallFullCluster, OpensAllContainersHoweverOftenTheNodesCrashInTheirTakeovers) {
+    fill_storage();
+    for (int round = 0; round < 3; ++round) (void)writes_within(0s, kMebibyte);
+    ASSERT_TRUE(within(1min, [this] { return acknowledged_ == written_; }));
+    constexpr std::uint64_t kCrashes = 6;
+    const auto copies = [before = sim::probe_count("ledger.large_tail_copied")] {
+        return sim::probe_count("ledger.large_tail_copied") - before;
+    };
+    for (std::uint64_t crash = 0; crash < kCrashes; ++crash) {
+        for (const std::uint32_t node : {1, 2, 3}) nodes_->kill(node);
+        fill_disks();
+        const std::uint64_t crash_at = copies() + 2 + crash;
+        for (const std::uint32_t node : {1, 2, 3}) nodes_->start(node);
+        ASSERT_TRUE(within(1min, [&] { return nodes_->serving() || copies() >= crash_at; }));
+    }
+    ASSERT_NO_FATAL_FAILURE(restart_all());
+    EXPECT_GT(copies(), 0u);
+    EXPECT_LE(copies(), 16 + 3 * kCrashes) << "a crash wastes only one log's copies for each node";
+    EXPECT_TRUE(nodes_->built_in(1)->status().full);
+    EXPECT_EQ(truncate(), written_);
+    EXPECT_TRUE(writes_within(2min));
+}
+
 }  // namespace
 }  // namespace millrace::testing
