@@ -821,6 +821,12 @@ TEST_F(QueueRules, AFailedRecordGoesToTheIdleWorkerThatHasNotTriedItForLongest) 
     EXPECT_EQ(take(1, 2).size() + take(1, 3).size(), 0u);
     idle_ = {3};
     EXPECT_EQ(take(1, 3).size(), 1u);
+
+    settle(Outcome::kRelease, 3);
+    idle_ = {1, 3};
+    EXPECT_EQ(take(1, 3).size(), 0u);
+    const sim::ScopedMutant mutant{"queues.same_worker_again"};
+    EXPECT_EQ(take(1, 3).size(), 1u);
 }
 
 TEST_F(QueueRules, ThePauseOfABrokenWorkerHoldsForNoOther) {
