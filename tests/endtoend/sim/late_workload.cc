@@ -205,10 +205,10 @@ private:
         request.set_id(copy->id());
         return own_call<records::Copy>("changeCopy", request).has_value();
     }
-    bool change_topic(const std::string& name) {
+    bool change_topic(const std::string& name, const std::string& topic = "k") {
         records::TopicRequest request;
         request.set_scope(scope_);
-        request.set_topic("k");
+        request.set_topic(topic);
         request.set_request(random().next());
         request.set_partitions(name == "createTopic" ? 1 : 2);
         records::TopicRequest::Change& setting = *request.add_settings();
@@ -217,12 +217,12 @@ private:
         if (name == "truncateTopic") request.add_starts();
         return own_call<records::Topic>(name, request).has_value();
     }
-    bool change_kafka_group(Groups::Action action) {
+    bool change_kafka_group(Groups::Action action, const std::string& topic = "") {
         Groups request;
         request.set_action(action);
         request.set_scope(scope_);
         request.set_group("q");
-        if (action == Groups::CREATE_SHARE || action == Groups::COPY) request.add_topics()->set_name("k");
+        if (!topic.empty()) request.add_topics()->set_name(topic);
         if (action == Groups::CONFIGURE)
             (*request.mutable_settings())["share.delivery.count.limit"] = random().one_in(2) ? "3" : "4";
         const bool is_granted =
@@ -272,11 +272,14 @@ private:
             {1, [this] { return change_topic("partitionTopic"); }},
             {1, [this] { return change_topic("truncateTopic"); }},
             {2, [this] { return change_topic("deleteTopic"); }, true},
-            {4, [this] { return change_kafka_group(Groups::CREATE_SHARE); }},
+            {4, [this] { return change_kafka_group(Groups::CREATE_SHARE, "k"); }},
             {3, [this] { return change_kafka_group(Groups::RESET); }},
+            {1, [this] { return change_topic("createTopic", "l"); }},
+            {1, [this] { return change_kafka_group(Groups::RESET, "l"); }},
+            {1, [this] { return change_kafka_group(Groups::REMOVE_TOPICS, "l"); }},
             {2, [this] { return change_kafka_group(Groups::CONFIGURE); }},
             {2, [this] { return change_kafka_group(Groups::DELETE); }, true},
-            {1, [this] { return change_kafka_group(Groups::COPY); }},
+            {1, [this] { return change_kafka_group(Groups::COPY, "k"); }},
             {1, [this] { return change_kafka_group(Groups::RETRY); }},
             {1, [this] { return change_kafka_group(Groups::ABORT_TRANSACTION); }},
             {1, [this] { return call_the_roll(); }},
