@@ -266,7 +266,7 @@ private:
         bool is_read = false;
         std::optional<std::string> key{};
     };
-    // What the failed deliveries of a record have shown. It is not stored.
+    // Describes the failed deliveries of one record. It lies only in memory.
     struct Failure {
         // The earlier a worker comes, the more recently it has failed on the record.
         std::size_t rank_of(Worker worker) const;

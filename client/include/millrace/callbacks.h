@@ -22,7 +22,7 @@ using Ready = std::function<void()>;
 // The base of the objects that coroutines can await with <millrace/asio.h>.
 class AwaitableObject {
 public:
-    // What those coroutines share. It outlives the object.
+    // The coroutines share this state, which outlives the object.
     struct Awaits {
         std::mutex mutex;  // held during each of their calls of the object
         bool is_destroyed = false;
