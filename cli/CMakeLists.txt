@@ -8,8 +8,8 @@ find_library(MILLRACE_YAML libyaml.a REQUIRED)
 millrace_library(cli
   SOURCES apply/apply.cc apply/apply_plan.cc apply/apply_schemas.cc apply/export.cc apply/scope_file.cc
     apply/yaml_text.cc bench/bench.cc bench/bench_end_to_end.cc bench/bench_latency.cc bench/bench_limits.cc
-    bench/bench_null_server.cc bench/bench_read.cc bench/bench_write.cc bench/click_events.cc bench/histogram.cc
-    bench/null_controller.cc bench/null_server.cc client_login.cc client_profile.cc command.cc command_tree.cc
+    bench/bench_read.cc bench/bench_write.cc bench/click_events.cc bench/histogram.cc
+    client_login.cc client_profile.cc command.cc command_tree.cc
     commands.cc commands/admin.cc commands/backup_command.cc commands/bench.cc commands/bookmark.cc
     commands/cluster_command.cc commands/completion_command.cc commands/confirmation.cc commands/flink_command.cc
     commands/group.cc commands/group_skip.cc commands/kafka_group.cc commands/listing.cc commands/metrics_command.cc
@@ -19,11 +19,11 @@ millrace_library(cli
     commands/stream.cc commands/stream_epochs.cc commands/stream_heatmap.cc commands/stream_keys.cc
     commands/stream_policy.cc commands/stream_scale.cc commands/stream_topic.cc commands/stream_truncate.cc
     commands/table.cc commands/top_command.cc commands/transaction.cc commands/user_command.cc
-    commands/user_command_io.cc commands/version_command.cc commands/wire_check.cc commands/work.cc commands/write.cc
+    commands/user_command_io.cc commands/version_command.cc commands/work.cc commands/write.cc
     completion.cc controller_call.cc flink/flink_rest.cc flink/follower.cc help_format.cc input/arguments.cc
     input/json_record.cc input/key_rule.cc input/length_reader.cc input/line_reader.cc input/row_reader.cc
     input/secret_file.cc input/stored_key.cc input/stream_place.cc input/table_input.cc input/table_rows.cc
-    input/table_text.cc input/wire_capture.cc input/wire_stream.cc reference_page.cc registry_call.cc
+    input/table_text.cc reference_page.cc registry_call.cc
     render/admin_table.cc render/cluster_status.cc render/decoded_events.cc render/epoch_picture.cc
     render/event_printer.cc render/group_description.cc render/heatmap_svg.cc render/heatmap_text.cc
     render/heatmap_view.cc render/kafka_group_description.cc render/recovery_report.cc render/saved_file.cc
@@ -73,7 +73,7 @@ install(TARGETS millrace RUNTIME COMPONENT server)
 
 millrace_test(cli
   SOURCES cli_test.cc command_tree_test.cc commands/stream_policy_test.cc commands/stream_scale_test.cc
-    commands/wire_check_test.cc flink/follower_test.cc
+    flink/follower_test.cc
     input/event_input_test.cc input/table_rows_test.cc render/epoch_picture_test.cc render/heatmap_view_test.cc
     render/output_test.cc settings_test.cc transfer/outage_test.cc wall_time_test.cc
   USES cli config telemetry

@@ -277,10 +277,8 @@ TEST(Grammar, EveryCommandHasHelpWithExamples) {
                                                          {"bench", "read"},
                                                          {"bench", "latency"},
                                                          {"bench", "limits"},
-                                                         {"bench", "null-server"},
                                                          {"settings"},
-                                                         {"metrics"},
-                                                         {"wire-check"}};
+                                                         {"metrics"}};
     for (std::vector<std::string> command : commands) {
         command.push_back("--help");
         testing::internal::CaptureStdout();

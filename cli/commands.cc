@@ -59,7 +59,6 @@ void add_commands(CLI::App& root, CommandLine& line, std::string_view first_word
     add_secrets_commands(root, line);
     add_settings_command(root, line);
     add_metrics_command(root, line);
-    add_wire_check_command(root, line);
     add_completion_command(root, line);
     add_version_command(root, line);
 }

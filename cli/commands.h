@@ -18,7 +18,6 @@ void add_node_commands(CLI::App& root, CommandLine& line);
 void add_cluster_commands(CLI::App& root, CommandLine& line);
 void add_settings_command(CLI::App& root, CommandLine& line);
 void add_metrics_command(CLI::App& root, CommandLine& line);
-void add_wire_check_command(CLI::App& root, CommandLine& line);
 void add_scope_commands(CLI::App& root, CommandLine& line);
 void add_stream_commands(CLI::App& root, CommandLine& line);
 void add_stream_epochs_command(CLI::App& stream, CommandLine& line);

@@ -21,7 +21,7 @@ constexpr auto kCommandHeadings = std::to_array<std::pair<std::string_view, std:
     {"Manage", "scope stream group bookmark schema flink export apply"},
     {"Run a server", "standalone node controller segmentstore"},
     {"Operate", "top cluster storage backup restore mirror user secrets settings metrics"},
-    {"Diagnose", "admin bench wire-check"},
+    {"Diagnose", "admin bench"},
 });
 
 class HelpFormat final : public CLI::Formatter {

@@ -36,11 +36,6 @@ struct BenchReadArguments {
     std::uint64_t memory_mib = 16;
 };
 
-struct NullServerArguments {
-    std::uint16_t port = 0;
-    std::optional<std::uint16_t> controller_port;
-};
-
 // The commands. Each returns its exit code.
 int bench_write(const CommandLine& line, const BenchWriteArguments& arguments);
 int bench_read(const CommandLine& line, const BenchReadArguments& arguments);
@@ -48,7 +43,6 @@ int bench_end_to_end(const CommandLine& line, const BenchArguments& arguments);
 int bench_latency(const CommandLine& line, const BenchArguments& arguments);
 int bench_blocking_latency(const CommandLine& line, const BenchArguments& arguments);
 int bench_limits(const CommandLine& line, const std::string& directory, bool latency_only);
-int bench_null_server(const CommandLine& line, const NullServerArguments& arguments);
 
 // Routing keys and events, generated before timing starts.
 struct BenchLoad {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// millrace bench write|read|latency|limits|null-server
+// millrace bench write|read|latency|limits
 #include <memory>
 #include <string>
 
@@ -145,34 +145,6 @@ void add_bench_limits_command(CLI::App& bench, CommandLine& line) {
     });
 }
 
-void add_bench_null_server_command(CLI::App& bench, CommandLine& line) {
-    const auto arguments = std::make_shared<NullServerArguments>();
-    CLI::App* command =
-        bench.add_subcommand("null-server", "Run a server that speaks the data protocol but stores nothing");
-    command->add_option("--port", arguments->port, "Port to listen on at 127.0.0.1; 0 picks a free port")
-        ->type_name("PORT")
-        ->capture_default_str();
-    command
-        ->add_option("--controller-port", arguments->controller_port,
-                     "Also run a controller on this port, which reports every stream as one segment on this server; 0 "
-                     "picks a free port")
-        ->type_name("PORT");
-    command->footer(
-        "The server decodes each append, acknowledges it at once and discards it. A client's speed here is an\n"
-        "upper bound for its speed with a real segment store. The server accepts any segment name and does\n"
-        "not support reads.\n"
-        "Prints one line 'ready [controller=HOST:PORT] segmentstore=HOST:PORT' once it is serving. SIGTERM\n"
-        "and SIGINT stop it.\n"
-        "Examples:\n"
-        "  millrace bench null-server --port 12345\n"
-        "  millrace bench null-server --controller-port 9999 &\n"
-        "  millrace bench write any/stream --controller 127.0.0.1:9999 --events 5000000");
-    command->callback([&line, arguments] {
-        line.settings = nullptr;
-        line.action = [&line, arguments] { return bench_null_server(line, *arguments); };
-    });
-}
-
 }  // namespace
 
 void add_bench_commands(CLI::App& root, CommandLine& line) {
@@ -182,7 +154,6 @@ void add_bench_commands(CLI::App& root, CommandLine& line) {
     add_bench_read_command(*bench, line);
     add_bench_latency_command(*bench, line);
     add_bench_limits_command(*bench, line);
-    add_bench_null_server_command(*bench, line);
 }
 
 }  // namespace millrace::cli

@@ -64,7 +64,7 @@ class CompletionTest(SystemTest):
         self.assertIn("stream", self.complete(""))
         self.assertEqual(self.complete("str"), ["stream"])
         self.assertEqual(self.complete("stream", "d"), ["describe", "delete"])
-        self.assertEqual(self.complete("bench", "null"), ["null-server"])
+        self.assertEqual(self.complete("bench", "lat"), ["latency"])
         self.assertEqual(self.complete("nothing", "d"), [])
 
     def test_options(self):

@@ -225,7 +225,7 @@ class NoServerTest(SystemTest):
 
     def test_help_puts_the_important_parts_first(self):
         commands = self.done(run("--help")).out.decode()
-        self.assertRegex(commands, r"(?s)\nWrite and read:\n  write .*\nDiagnose:\n.*  wire-check ")
+        self.assertRegex(commands, r"(?s)\nWrite and read:\n  write .*\nDiagnose:\n.*  bench ")
         self.assertEqual(
             [line.split()[0] for line in commands.split("Other:\n")[1].split("\n\n")[0].splitlines()],
             ["completion", "version"],

@@ -91,7 +91,9 @@ class InterfaceTest(SystemTest):
         released_commands = commands_of(interface("cli-reference.md"))
         self.assertGreater(len(released_commands), 30)
         for name, released in released_commands.items():
-            self.assertIn(name, commands)
+            if name not in commands:
+                compare(name, "present", "removed")
+                continue
             now = commands[name]
             # An option may gain choices; they are compared below.
             was, required = ([word.split()[0] for word in one.required] for one in (released, now))
