@@ -102,9 +102,9 @@ std::string offsets_title(const std::string& topic, std::int32_t partition, std:
 std::string describe_skip(const std::string& topic, const records::CopySkip& skip) {
     const std::string offsets = offsets_title(topic, skip.partition(), skip.begin(), skip.end());
     if (!skip.is_cleaned()) return "the source dropped " + offsets + " before the mirror had read them";
-    return "the source may have dropped tombstones or expired records at " + offsets +
+    return "the source may have dropped tombstones at " + offsets +
            " before the mirror had read them, so deleted keys may stay in the mirror topic. To be sure, delete it, "
-           "raise the source's delete.retention.ms or retention.ms, and mirror again";
+           "raise the source's delete.retention.ms, and mirror again";
 }
 
 }  // namespace millrace::mirror

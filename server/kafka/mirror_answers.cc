@@ -89,7 +89,7 @@ bool is_mirror(Exchange& exchange) { return exchange.header().client_id.value_or
 void add_identity(const Topic& topic, MirrorSettings& settings) {
     add_fact(settings, kTopicIdSetting, std::to_string(topic.id));
     add_fact(settings, kTopicHashSetting, topic.applied.kafka_hash ? "kafka" : "millrace");
-    // A mirror of version 0.6 would otherwise take retention.bytes for a share.
+    // A mirror of version 0.7 would otherwise take retention.bytes for a share.
     add_fact(settings, kTopicSizeSetting, records::SizeRule_Name(records::SIZE_OF_PARTITION));
 }
 

@@ -31,18 +31,11 @@ constexpr std::chrono::seconds kSettingsAgeMax{15};
 // The store expands each batch to check it, so that size counts too.
 std::size_t weight_of(const Run& run) { return std::max(run.bytes, run.batches.size()); }
 
-// Under "compact,delete", a Millrace below feature level 5 expires cleaned records without moving the start.
-std::int64_t record_life_ms(const TopicCopy& topic) {
-    const PartitionSettings settings = to_partition_settings(topic.settings, 0);
-    const bool expires = settings.compacts && settings.deletes && settings.retention_ms >= 0;
-    return expires ? std::max(settings.retention_ms, kTombstoneLifeMinMs) : Note::kForever;
-}
-
 std::int64_t tombstone_life_ms(const PartitionCopy& partition) {
     const TopicCopy& topic = partition.topic;
-    const std::int64_t present_ms = topic.compacts() ? std::clamp(number_of(topic.settings, "delete.retention.ms"),
-                                                                  kTombstoneLifeMinMs, record_life_ms(topic))
-                                                     : Note::kForever;
+    const std::int64_t present_ms =
+        topic.compacts() ? std::max(number_of(topic.settings, "delete.retention.ms"), kTombstoneLifeMinMs)
+                         : Note::kForever;
     // A longer life holds only for new tombstones. The older ones matter until the copy has them, unless it is empty.
     if (!partition.note || !partition.note->last || partition.complete_ms >= topic.settings_since_ms) return present_ms;
     return std::min(present_ms, partition.note->tombstone_life_ms);
@@ -419,9 +412,8 @@ Task<Result<void>> PartitionCopies::append_ready(PartitionCopy& partition) {
     // A broker keeps a tombstone for delete.retention.ms, and all that the copy lacks is younger than complete_ms.
     const std::int64_t absent_ms = wall_ms() - partition.complete_ms;
     const std::int64_t life_ms = tombstone_life_ms(partition);
-    // An empty copy has no key that a tombstone could delete, but it can miss records that have expired.
-    if (run.has_gap && run.end > partition.doubted_until &&
-        absent_ms > (last_before ? life_ms : record_life_ms(partition.topic))) {
+    // An empty copy has no key that a tombstone could delete.
+    if (run.has_gap && run.end > partition.doubted_until && last_before && absent_ms > life_ms) {
         const Result<void> noted =
             co_await doubt_backlog(partition, std::max(run.end, partition.newest->bounds.end), life_ms);
         if (!noted) free(run);

@@ -110,7 +110,6 @@ struct TopicCopy {
 
     bool is_from_kafka = false;
     bool has_other_hash = false;
-    records::SizeRule size_rule = records::SIZE_OF_PARTITION;
     std::vector<std::string> left_out;  // settings
     std::uint64_t skipped_offsets = 0;
     std::map<std::int32_t, records::CopySkip> unnoted;  // by partition; they share the next call

@@ -30,18 +30,12 @@ SourceConfig settings_in(const Librdkafka& rd, const rd_kafka_ConfigResource_t* 
         if (text == nullptr) continue;
         if (name == kafka::kTopicIdSetting) config.id = text;
         if (name == kafka::kTopicHashSetting) config.hash = text;
-        if (name == kafka::kTopicSizeSetting) records::SizeRule_Parse(text, &config.size_rule);
         const Result<std::string> value = checked_topic_setting(name, text);
         const bool is_own = rd.ConfigEntry_source(entry) == RD_KAFKA_CONFIG_SOURCE_DYNAMIC_TOPIC_CONFIG;
         if (!is_own && !takes_effect(name)) continue;
         if (!value) config.left_out.push_back(name + "=" + text);
         if (value && (is_own || *value != value_of({}, name))) config.settings.emplace(name, *value);
         if (value && !is_own && config.settings.contains(name)) config.defaults.emplace(name, *value);
-    }
-    if (config.size_rule == records::SIZE_UNSET) {
-        // Neither Kafka nor version 0.5 tells its rule.
-        const bool is_earlier = !config.id.empty() && number_of(config.settings, "retention.bytes") >= 0;
-        config.size_rule = is_earlier ? records::SIZE_FROM_EARLIER : records::SIZE_OF_PARTITION;
     }
     return config;
 }

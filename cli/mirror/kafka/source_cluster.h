@@ -14,7 +14,6 @@
 
 #include "cli/mirror/kafka/librdkafka.h"
 #include "common/model/topic_settings.h"
-#include "proto/records/topic_calls.pb.h"
 
 namespace millrace::mirror {
 
@@ -30,8 +29,7 @@ struct SourceConfig {
     TopicSettings defaults;             // those among them that come from the brokers
     std::vector<std::string> left_out;  // the topic's other settings, as NAME=VALUE
     std::string id;                     // empty unless the source is a Millrace
-    std::string hash;                   // also empty for version 0.5
-    records::SizeRule size_rule = records::SIZE_UNSET;
+    std::string hash;                   // likewise
 };
 
 struct SourceGroup {

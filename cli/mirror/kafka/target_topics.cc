@@ -84,7 +84,8 @@ Task<Result<TargetTopics::Shape>> TargetTopics::adjust(const TopicCopy& topic, S
     records::TopicRequest wanted = request_for(topic);
     wanted.set_partitions(partitions);
     wanted.set_kafka_hash(config.id.empty() || config.hash == "kafka");
-    wanted.set_size_rule(config.size_rule);
+    // A copy takes new limits only from a mirror, which this field shows.
+    wanted.set_size_rule(records::SIZE_OF_PARTITION);
     for (const auto& [name, value] : settings) {
         records::TopicRequest::Change& change = *wanted.add_settings();
         change.set_name(name);
@@ -123,13 +124,7 @@ Task<Result<TargetTopics::Shape>> TargetTopics::adjust(const TopicCopy& topic, S
     // A copy that was created below feature level 5 has no replicas. It keeps its rules until a setting changes.
     const bool inherits_others = found.replicas() > 0 && !std::ranges::equal(found.inherited(), config.defaults, {}, {},
                                                                              &TopicSettings::value_type::first);
-    // The target gives the share that a source of version 0.6 shows its own name, unless it has that version too.
-    TopicSettings shown = settings;
-    const bool is_renamed =
-        config.size_rule != records::SIZE_OF_PARTITION && found.size_rule() == records::SIZE_OF_PARTITION;
-    if (is_renamed) share_to_topic_size(shown, partitions);
-    const bool has_other_size = found.replicas() > 0 && found.size_rule() != config.size_rule && !is_renamed;
-    if ((settings_of(found) != shown || inherits_others || has_other_size) && !is_dry_run_) {
+    if ((settings_of(found) != settings || inherits_others) && !is_dry_run_) {
         wanted.set_replace_settings(true);
         const auto changed = co_await call(proto::kChangeTopicMethod, wanted);
         if (!changed) co_return as_cause(changed.error(), "copy the source's settings");

@@ -38,8 +38,8 @@ Task<Result<void>> account_for_topic(const Context& context, const TopicCopy& to
     }
     const std::int64_t expired_ms = topic.retention_ms() >= 0 ? now_ms - topic.retention_ms() : 0;
     const TopicLimits limits = topic.limits();
-    // The target knows the sizes for the whole topic. One that version 0.6 shows as a share deletes nothing at first.
-    const std::int64_t bytes = topic.size_rule == records::SIZE_OF_PARTITION ? limits.partition_bytes.value_or(-1) : -1;
+    // The target knows the sizes for the whole topic.
+    const std::int64_t bytes = limits.partition_bytes.value_or(-1);
     const bool has_size = bytes >= 0 || limits.topic_bytes || limits.max_bytes;
     records::CopyRequest request;
     for (std::size_t index = 0; index < topic.copied_partitions && (expired_ms > 0 || has_size); ++index) {

@@ -333,7 +333,6 @@ private:
         topic.settings_asked_at = asked_at;
         topic.is_from_kafka = config.id.empty();
         topic.has_other_hash = shape.has_other_hash;
-        topic.size_rule = config.size_rule;
         topic.left_out = std::move(config.left_out);
         topic.copied_partitions = shape.partitions.size();
         if (context_.is_dry_run) {

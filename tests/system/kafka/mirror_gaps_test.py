@@ -22,11 +22,11 @@ class GapTest(TwoSides):
     # Retention would move the source's start, and these gaps must come from its cleaner alone.
     source_options = ("--retention-period-seconds", "24h")
 
-    def leave_a_gap(self, topic="orders"):
+    def leave_a_gap(self):
         producer = self.source.producer(**{"transactional.id": "shop"})
         producer.init_transactions(PATIENCE_S)
         producer.begin_transaction()
-        producer.produce(topic, key="key 1")
+        producer.produce("orders", key="key 1")
         producer.flush(PATIENCE_S)
         # To the mirror, this looks like a tombstone that is gone.
         producer.abort_transaction(PATIENCE_S)
@@ -88,38 +88,17 @@ class GapTest(TwoSides):
         mirror.close()
         self.finish_a_backlog_with_a_gap()
 
-    def test_records_and_tombstones_that_a_cleaner_may_have_expired(self):
-        topics = ("empty", "orders")
-        settings = {"cleanup.policy": "compact,delete", "retention.ms": "10000", "max.compaction.lag.ms": "1000"}
-        for topic in topics:
-            self.source.create(topic, 1, settings)
-        mirror = self.mirror()
-        self.leave_a_gap("empty")
-        self.source.write("orders", [{"key": "deleted", "value": "1"}])
-        for topic in topics:
-            self.wait_for_copy(mirror, topic)
-        mirror.close()
-        self.leave_old_gaps(*topics)
-        for topic in topics:
-            with self.subTest(topic):
-                self.refused(self.run_mirror("--finish", topics=topic), 1, "may have dropped", " retention.ms")
-
-    def leave_old_gaps(self, *topics):
-        """Below feature level 5, a source expires cleaned records without moving its start, which looks the same."""
-        for topic in topics:
-            self.leave_a_gap(topic)
-        time.sleep(TOMBSTONE_LIFE_MIN_S)
-
-    def test_a_retention_that_was_shortened_while_the_target_was_down(self):
-        self.source.create("orders", 1, {"cleanup.policy": "compact,delete", "max.compaction.lag.ms": "1000"})
+    def test_a_life_of_tombstones_that_was_shortened_while_the_target_was_down(self):
+        self.source.create("orders", 1, {"cleanup.policy": "compact"})
         self.source.write("orders", [{"key": "deleted", "value": "1"}])
         mirror = self.mirror()
         self.wait_for_copy(mirror, "orders")
         self.target_server.kill()
         # Meanwhile the mirror reads the old settings once more, and then waits for the target.
         time.sleep(SETTINGS_EVERY_S + 3)
-        self.source.change("orders", "retention.ms", "10000")
-        self.leave_old_gaps("orders")
+        self.source.change("orders", "delete.retention.ms", "1")
+        self.leave_a_gap()
+        time.sleep(TOMBSTONE_LIFE_MIN_S)
         self.target_server.start()
         mirror.wait_for(lambda: "may have dropped tombstones" in mirror.out.read_text(), "its doubt")
 
