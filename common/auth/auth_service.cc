@@ -8,18 +8,6 @@
 namespace millrace::auth {
 namespace {
 
-void name_changed_rules(const Users& users) {
-    for (const auto& [name, user] : users.all()) {
-        for (const Rule& rule : user->rules) {
-            const std::string effect = changed_effect(rule, user->rules);
-            if (effect.empty() || !log_line::enabled(log_line::Level::kInfo)) continue;
-            // Each line has a site of its own, because the rate limit must drop none.
-            log_line::Site site{.level = log_line::Level::kInfo, .event = "a rule covers more than its plain name"};
-            log_line::write(site, nullptr, {{"user", name}, {"rule", rule.to_string()}, {"change", effect}});
-        }
-    }
-}
-
 // A failed copy or a full disk leaves an empty file, which would lock everybody out.
 Result<void> refuse_emptied(std::string_view text) {
     if (text.find_first_not_of(" \t\r\n") != std::string_view::npos) return ok();
@@ -41,7 +29,7 @@ AuthService::AuthService(const Runtime& runtime, const AuthOptions& options)
                                    for (const std::string& warning : users.warnings())
                                        MR_LOG_WARN("users file has a needless entry", {"path", path},
                                                    {"reason", warning});
-                                   if (std::exchange(is_first, false)) name_changed_rules(users);
+                                   is_first = false;
                                    if (on_users) on_users(users);
                                    authenticator_.set_users(std::move(users));
                                    return ok();

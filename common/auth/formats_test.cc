@@ -132,21 +132,6 @@ TEST(Rules, ThatCanMatchNothingLoadWithAWarning) {
         EXPECT_EQ(warnings(dead), 1U) << dead;
 }
 
-TEST(Rules, SayHowTheirEffectHasChanged) {
-    const auto change = [](const std::string& inside) {
-        const Rules rules = rules_of("prn::/scope:" + inside + ";prn::/scope:k,READ");
-        return changed_effect(rules.front(), rules);
-    };
-    EXPECT_THAT(change("k/stream:a_b,READ"), HasSubstr("topics of this name"));
-    EXPECT_THAT(change("k/*_b,NONE"), HasSubstr("topics of this name"));
-    EXPECT_THAT(change("k/reader-group:a:b,NONE"), HasSubstr("Kafka groups"));
-    EXPECT_THAT(change("k/stream:a.b,NONE"), HasSubstr("schemas"));
-    EXPECT_THAT(change("*/stream:a*,NONE"), HasSubstr("schemas"));
-    for (const char* same : {"k/*,READ", "k/stream:ab,NONE", "other/stream:a.b,NONE", "k/reader-group:a_b%2f,NONE",
-                             "_schemaregistry,READ_UPDATE", "_schemaregistry/*,READ_UPDATE"})
-        EXPECT_EQ(change(same), "") << same;
-}
-
 TEST(Roles, TakeBothSpellingsOfATopicForOneName) {
     Rules rules = rules_of("prn::/scope:k/stream:a.b,READ");
     grant(rules, Role::on_streams("k/a_b", kReadUpdate).value());

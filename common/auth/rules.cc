@@ -184,14 +184,6 @@ bool fits_in_scope(const Rule& rule, std::string_view inside) {
            fits_form(pattern, scope_resource("_S").append(inside), dots);
 }
 
-// Whether the user may have more permission on the scope of the rule's streams than the rule gives.
-bool is_below_its_scope(const Rule& rule, const Rules& rules) {
-    const std::string scope = rule.pattern.substr(0, rule.pattern.find('/', root_resource().size()));
-    if (scope.find('*') == std::string::npos) return permission_on(rules, scope) > rule.permission;
-    return std::ranges::any_of(
-        rules, [&](const Rule& other) { return other.permission > rule.permission && fits_in_scope(other, ""); });
-}
-
 }  // namespace
 
 std::string root_resource() { return "prn::/"; }
@@ -347,22 +339,6 @@ Result<void> check_can_match(const Rule& rule) {
         "the pattern can match nothing. A resource is 'prn::/' or 'prn::/scope:S', which may go on with '/stream:X' "
         "(also for a topic), '/reader-group:G', '/key-value-table:T' or '/transactional-id:I'. A scope's name "
         "consists of A-Z a-z 0-9 . -");
-}
-
-std::string changed_effect(const Rule& rule, const Rules& rules) {
-    if (rule.permission == Permission::kAppend || rule.pattern.find(kBeforeId) != std::string::npos) return {};
-    if (with_escaped_group(rule.pattern) != rule.pattern && fits_in_scope(rule, "/reader-group:G"))
-        return "it also applies to the Kafka groups whose ids have these characters";
-    const std::string_view name = std::string_view{rule.pattern}.substr(rule.pattern.find_last_of("/:") + 1);
-    if (name.find_first_of("._*") == std::string_view::npos || !fits_in_scope(rule, "/stream:X")) return {};
-    if (name.find('_') != std::string_view::npos)
-        return std::string{"it also applies to the topics of this name"} +
-               (takes_either_spelling(rule) ? ", and to streams that have '.' for its '_'" : "") +
-               (is_for_prefix(rule) ? ", and allows creating them" : "");
-    if (is_for_prefix(rule)) return "it also allows creating the streams and topics with this prefix";
-    if (rule.permission != Permission::kReadUpdate && is_below_its_scope(rule, rules))
-        return "it also limits the schemas of its topics that have '_' in their names";
-    return {};
 }
 
 }  // namespace millrace::auth

@@ -78,7 +78,5 @@ bool withdraws(const Rules& before, const Rules& after);
 
 // kInvalidArgument says why the rule cannot match what it names.
 Result<void> check_can_match(const Rule& rule);
-// Says what `rule`, one of a user's `rules`, covers that it did not cover up to version 0.5. Empty if nothing.
-std::string changed_effect(const Rule& rule, const Rules& rules);
 
 }  // namespace millrace::auth
