@@ -150,14 +150,7 @@ AppendOutcome TopicAdmission::append_events(const std::shared_ptr<Segment>& segm
         hash_warnings_.line(clock_.now())) {
         MR_LOG_WARN("a writer ignores the topic's hash, so a key may land in two partitions",
                     {"segment", segment->name}, {"writer", writer.to_string()},
-                    {"advice", "replace Pravega's writer or that of Millrace 0.5 with a current one"});
-    }
-    // Current writers have the tag, and keep their keys through a conversion.
-    if (frames->lacks_keys && state.role == TopicRole::kPartition && state.end.offset.number() >= kOffsetAfterPrelude &&
-        writer != with_hash_tag(writer) && segment->attributes.at(writer).value == kNoEventNumber &&
-        hash_warnings_.line(clock_.now())) {
-        MR_LOG_WARN("a stream has become a topic, and an older writer stores events without their keys",
-                    {"segment", segment->name}, {"writer", writer.to_string()});
+                    {"advice", "use a current writer of Millrace or Kafka"});
     }
 
     const bool needs_time = std::ranges::any_of(frames->heads, &FrameHead::takes_stamp);

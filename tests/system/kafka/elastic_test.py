@@ -122,19 +122,6 @@ class ConversionTest(ElasticCase):
         self.assert_each_key_in_order(kcat(self.brokers, "-C", "-t", "web", "-e").splitlines(), written + 1)
         return written + 1
 
-    @tiers.second
-    def test_the_log_names_an_older_writer_that_sends_no_keys(self):
-        server = self.kafka_server("--containers", "1")
-        self.cli("scope", "create", "kafka")
-        self.cli("stream", "create", "kafka/web")
-        self.cli("stream", "update", "kafka/web", "--partitions", 1, "--yes")
-        self.cli("write", "kafka/web", stdin=b"a current writer that has no key")
-        connection, writer = Connection(server.segmentstore), b"\x11" * 16
-        self.addCleanup(connection.close)
-        connection.set_up("kafka/web/1.#epoch.1", writer)
-        connection.append(writer, 1, b"plain")
-        self.assertEqual(server.logged(r"without their keys .*writer=(\w{8})")[1], "11111111")
-
     def test_writers_and_readers_go_on(self):
         server = self.kafka_server()
         count = self.check_conversion_under_a_writer()
