@@ -272,7 +272,7 @@ Task<Result<bool>> Keeper::record_ends(const StreamName& name, store::SharedStre
     if (!is_first && (std::ranges::equal(cuts.back().ends(), ends) ||
                       !stream::worth_a_cut(ages, mark_of(age_clock_, cuts.back()), {.time_ms = age_clock_.now_ms()})))
         co_return has_changed;
-    // Nodes of version 0.6 need the positions, and that the bytes of a set do not fall.
+    // Only `ends` dates the records, but check_sound() demands positions in each cut, and bytes that do not fall.
     MR_CO_TRY(Tail tail, co_await find_tail(store_, segments_, runtime_.clock, name, stream, std::nullopt));
     const std::int64_t bytes = cuts.empty() ? 0 : cuts.back().bytes();
     RetentionCutRecord& cut = cuts.emplace_back();

@@ -36,12 +36,8 @@ class State:
     def save(self, directory: Path) -> None:
         # A bookie's port is part of its identity, so this file must survive a power cut.
         temporary = directory / f"{FILE}.tmp"
-        fields = dataclasses.asdict(self)
-        # Older versions of the script refuse a field that they do not know.
-        if not self.first_kafka_port:
-            del fields["first_kafka_port"]
         with temporary.open("w") as file:
-            print(json.dumps(fields, indent=2), file=file, flush=True)
+            print(json.dumps(dataclasses.asdict(self), indent=2), file=file, flush=True)
             os.fsync(file.fileno())
         temporary.replace(directory / FILE)
         descriptor = os.open(directory, os.O_RDONLY)

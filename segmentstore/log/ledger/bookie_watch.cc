@@ -66,7 +66,7 @@ void BookieWatch::begin_add(const ConnectionPtr& connection, LedgerId ledger, En
     if (!pass) return;
     auto answered = [pass = std::move(*pass), connection = connection, call = Call{*this, connection},
                      done = std::move(done)](Result<void> added) mutable {
-        // A bookie of an older version gives no name. It shows only now that it is not the wanted one.
+        // Apache's bookies give no name. Such a bookie shows only now that it is not the wanted one.
         if (!added && added.error().is(ErrorCode::kPermissionDenied)) connection->close();
         done(std::move(added));
     };
