@@ -10,7 +10,6 @@
 #include "cli/input/table_input.h"
 #include "cli/render/table_entries.h"
 #include "cli/render/text_table.h"
-#include "client/keyed/state_rows.h"
 #include "common/base/text.h"
 #include "server/frontend/json_text.h"
 #include "server/os/files.h"
@@ -79,7 +78,7 @@ public:
 
     Result<int> get() {
         MR_TRY_VOID(open());
-        MR_TRY(const auto entry, client::keyed::get_by_real_key(*table_, arguments_.key));
+        MR_TRY(const auto entry, table_->get(arguments_.key));
         if (!entry) return Error{ErrorCode::kNotFound, subject() + " has no " + key_subject()};
         if (line_.json()) return print(entry_json(*entry, style()) + "\n");
         return print((format_.hex ? format_.field(entry->value) : entry->value) + (arguments_.raw ? "" : "\n"));
@@ -111,17 +110,21 @@ public:
         MR_TRY_VOID(open());
         MR_TRY(const std::uint64_t entries, table_->size());
         const auto [partitions, primary, secondary] = table_->config();
-        const nlohmann::ordered_json json{{"table", name_.to_string()},
-                                          {"partitions", partitions},
-                                          {"key_bytes", primary},
-                                          {"secondary_key_bytes", secondary},
-                                          {"entries", entries}};
-        const std::string text = format_table({{"table", name_.to_string()},
-                                               {"partitions", std::to_string(partitions)},
-                                               {"key bytes", std::to_string(primary)},
-                                               {"secondary key bytes", std::to_string(secondary)},
-                                               {"entries", with_commas(entries)}});
-        return print((line_.json() ? server::json_text(json) : text) + "\n");
+        nlohmann::ordered_json json{{"table", name_.to_string()},
+                                    {"partitions", partitions},
+                                    {"key_bytes", primary},
+                                    {"secondary_key_bytes", secondary},
+                                    {"entries", entries}};
+        std::vector<std::vector<std::string>> rows{{"table", name_.to_string()},
+                                                   {"partitions", std::to_string(partitions)},
+                                                   {"key bytes", std::to_string(primary)},
+                                                   {"secondary key bytes", std::to_string(secondary)},
+                                                   {"entries", with_commas(entries)}};
+        if (const std::string group = table_->group().value_or(""); !group.empty()) {
+            json["group"] = group;
+            rows.push_back({"states of group", group});
+        }
+        return print((line_.json() ? server::json_text(json) : format_table(rows)) + "\n");
     }
 
     Result<int> delete_table() {
@@ -170,6 +173,7 @@ private:
         const auto timeout = std::chrono::ceil<std::chrono::milliseconds>(*line_.client.timeout);
         MR_TRY(table_, client_->tables().open(name_, {.timeout = timeout}));
         format_.with_secondary = table_->config().secondary_key_bytes > 0;
+        format_.is_padded = !table_->group();
         return ok();
     }
 

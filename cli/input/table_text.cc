@@ -68,9 +68,9 @@ std::string TableText::field(std::string_view bytes) const {
 }
 
 std::string TableText::key_fields(const TableKey& key) const {
-    const TableKey shown = hex ? key : key.trimmed();
+    const TableKey shown = hex || !is_padded ? key : key.trimmed();
     // `load` skips a line of nothing but tabs, so an empty key keeps one byte of its padding.
-    const std::string primary = shown.primary.empty() ? "\\x00" : field(shown.primary);
+    const std::string primary = shown.primary.empty() && is_padded ? "\\x00" : field(shown.primary);
     return with_secondary ? primary + "\t" + field(shown.secondary) : primary;
 }
 

@@ -17,6 +17,7 @@ inline constexpr std::string_view kEscapedMark = "#escaped";
 struct TableText {
     bool hex = false;
     bool with_secondary = false;
+    bool is_padded = true;  // otherwise a zero byte at the end belongs to its key
 
     // Parses a command-line argument. Arguments have no escape sequences.
     Result<std::string> parse_argument(std::string_view text) const;

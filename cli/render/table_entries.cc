@@ -20,7 +20,7 @@ std::string entry_json(const TableEntry& entry, const EntryStyle& style) {
             json[name] = text;
         }
     };
-    const TableKey trimmed = entry.key.trimmed();
+    const TableKey trimmed = style.format.is_padded ? entry.key.trimmed() : entry.key;
     add("key", entry.key.primary, trimmed.primary);
     if (style.format.with_secondary) add("secondary", entry.key.secondary, trimmed.secondary);
     if (!style.keys_only) add("value", entry.value, entry.value);

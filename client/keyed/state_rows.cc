@@ -14,9 +14,12 @@ namespace millrace::client::keyed {
 
 namespace {
 
-constexpr std::string_view kHashedRowPrefix = "#millrace=";
 constexpr std::size_t kRowHashBytes = 16;
 constexpr std::uint8_t kHashedRowVersion = 1;
+// The version and the key's length.
+constexpr std::size_t kHashedRowHeadBytes = 5;
+
+Error damaged_hashed_row() { return {ErrorCode::kCorrupt, "a row with a state is damaged"}; }
 
 }  // namespace
 
@@ -37,32 +40,22 @@ std::string encode_hashed_row(std::string_view key, std::string_view state) {
     return std::string{as_text(head.view())}.append(key).append(state);
 }
 
-Result<std::string> decode_hashed_row(std::string_view key, std::string_view value) {
+Result<std::string> key_of_hashed_row(std::string_view value) {
     LittleEndianReader in{as_bytes(value)};
     const std::uint8_t version = in.u8();
     if (version > kHashedRowVersion) {
         return Error{ErrorCode::kUnsupported, "a row with a state has version " + std::to_string(version) +
                                                   kProgramReads + std::to_string(kHashedRowVersion)};
     }
-    if (version == 0 || as_text(in.bytes(in.u32())) != key || in.failed())
-        return Error{ErrorCode::kCorrupt, "a row with a state is damaged"};
-    return std::string{value.substr(value.size() - in.remaining())};
+    const std::string_view key = as_text(in.bytes(in.u32()));
+    if (version == 0 || in.failed()) return damaged_hashed_row();
+    return std::string{key};
 }
 
-Result<std::optional<TableEntry>> get_by_real_key(Table& table, const TableKey& key) {
-    const int key_bytes = table.config().primary_key_bytes;
-    const std::string name = hashed_row_name(key.primary, key_bytes);
-    if (name.empty() || std::cmp_less(key_bytes, kSlotKeyBytes)) return table.get(key);
-    MR_TRY(std::optional<TableEntry> entry, table.get({name}));
-    if (entry) {
-        MR_TRY(entry->value, decode_hashed_row(key.primary, entry->value));
-        entry->key = key;
-        return entry;
-    }
-    MR_TRY(const std::optional<TableEntry> binding, table.get({std::string{kBindingKey}}));
-    // A scan returns keys with their padding.
-    if (binding && key.primary != kBindingKey && std::cmp_not_equal(key.primary.size(), key_bytes)) return entry;
-    return table.get(key);
+Result<std::string> decode_hashed_row(std::string_view key, std::string_view value) {
+    MR_TRY(const std::string stored, key_of_hashed_row(value));
+    if (stored != key) return damaged_hashed_row();
+    return std::string{value.substr(kHashedRowHeadBytes + key.size())};
 }
 
 }  // namespace millrace::client::keyed

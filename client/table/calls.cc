@@ -7,6 +7,7 @@
 #include "common/base/error_reasons.h"
 #include "proto/controller/controller.pb.h"
 #include "proto/controller/create_id.h"
+#include "proto/controller/table_group.h"
 
 namespace millrace::client::table {
 
@@ -65,7 +66,8 @@ Task<Result<Layout>> fetch_layout(ControllerClient& controller, TableName name) 
 
     Layout layout{name,
                   {ranges.segmentranges_size(), reply.config().primarykeylength(), reply.config().secondarykeylength()},
-                  {}};
+                  {},
+                  proto::table_group(reply)};
     bool valid = reply.status() == Reply::SUCCESS && layout.config.check().ok();
     double end = 0.0;
     for (const api::SegmentRange& range : ranges.segmentranges()) {

@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "client/keyed/slot_format.h"
+#include "client/keyed/state_rows.h"
 #include "common/runtime/at_once.h"
 
 namespace millrace::client::table {
@@ -24,10 +25,10 @@ std::string key_after(std::string key) {
 
 class MergingIterator final : public TableIterator {
 public:
-    MergingIterator(std::shared_ptr<TableCore> core, std::vector<Span> spans, bool keys_only)
+    MergingIterator(std::shared_ptr<TableCore> core, std::vector<Span> spans, TableScan scan)
         : client_owner_{core->client().owner.lock()},
           core_{std::move(core)},
-          keys_only_{keys_only},
+          scan_{std::move(scan)},
           page_entries_max_{std::clamp(8192 / static_cast<std::int32_t>(spans.size() + 1), 4, 1024)} {
         for (Span& span : spans) drained_.push_back(std::make_unique<Cursor>(Cursor{std::move(span), {}}));
     }
@@ -35,8 +36,12 @@ public:
     Result<std::optional<TableEntry>> next() override {
         for (;;) {
             if (!drained_.empty()) MR_TRY_VOID(block_on<void>(core_->home(), [this] { return refill(); }));
-            // Workers with state keep their uncommitted changes in such rows.
-            if (auto entry = pop(); !entry || !keyed::parse_slot_key(entry->key.primary)) return entry;
+            std::optional<TableEntry> row = pop();
+            if (!row) return row;
+            // Workers of version 0.7 keep their uncommitted changes in such rows, in a table without a group.
+            if (row->key.primary.size() >= keyed::kSlotKeyBytes && row->key.primary.starts_with("#millrace/")) continue;
+            MR_TRY(row, core_->layout().shown(std::move(*row), scan_));
+            if (row) return row;
         }
     }
 
@@ -83,7 +88,10 @@ private:
         // If a refill fails for one cursor, the other cursors keep the pages that they got.
         if (cursor.ended || !cursor.page.empty()) co_return ok();
         const std::int32_t count = std::min(cursor.page_entries, page_entries_max_);
-        MR_CO_TRY(cursor.page, co_await core_->page(cursor.unread, count, keys_only_));
+        // A hashed row has its real key in its value.
+        const bool is_hashed =
+            core_->layout().shows_states() && cursor.unread.from.starts_with(keyed::kHashedRowPrefix);
+        MR_CO_TRY(cursor.page, co_await core_->page(cursor.unread, count, scan_.keys_only && !is_hashed));
         cursor.page_entries = 2 * count;
         std::string last = cursor.unread.to;
         if (!cursor.page.empty()) last = cursor.page.back().key.primary + cursor.page.back().key.secondary;
@@ -95,7 +103,7 @@ private:
 
     const std::shared_ptr<void> client_owner_;
     const std::shared_ptr<TableCore> core_;
-    const bool keys_only_;
+    const TableScan scan_;
     const std::int32_t page_entries_max_;
     std::vector<std::unique_ptr<Cursor>> heap_;  // the smallest key on top
     std::vector<std::unique_ptr<Cursor>> drained_;
@@ -105,13 +113,12 @@ private:
 
 Result<std::unique_ptr<TableIterator>> make_iterator(std::shared_ptr<TableCore> core, const TableScan& scan) {
     MR_TRY(auto spans, core->layout().spans(scan));
-    return std::unique_ptr<TableIterator>{
-        std::make_unique<MergingIterator>(std::move(core), std::move(spans), scan.keys_only)};
+    return std::unique_ptr<TableIterator>{std::make_unique<MergingIterator>(std::move(core), std::move(spans), scan)};
 }
 
 Task<Result<std::vector<TableEntry>>> first_keys(std::shared_ptr<TableCore> core, std::vector<Span> spans,
                                                  std::size_t count) {
-    MergingIterator merged{std::move(core), std::move(spans), true};
+    MergingIterator merged{std::move(core), std::move(spans), {.keys_only = true}};
     std::vector<TableEntry> entries;
     while (entries.size() < count) {
         MR_CO_TRY_VOID(co_await merged.refill());
@@ -120,6 +127,16 @@ Task<Result<std::vector<TableEntry>>> first_keys(std::shared_ptr<TableCore> core
         entries.push_back(std::move(*entry));
     }
     co_return entries;
+}
+
+Task<Result<std::uint64_t>> count_entries(std::shared_ptr<TableCore> core) {
+    MR_CO_TRY(const std::uint64_t rows, co_await core->size());
+    if (!core->layout().shows_states()) co_return rows;
+    // The workers' own rows lie before the hashed ones.
+    MR_CO_TRY(auto spans, core->layout().rows().spans({.from = std::string{keyed::kReservedPrefix},
+                                                       .to = std::string{keyed::kHashedRowPrefix}}));
+    MR_CO_TRY(const auto hidden, co_await first_keys(core, std::move(spans), SIZE_MAX));
+    co_return rows - std::min<std::uint64_t>(rows, hidden.size());
 }
 
 }  // namespace millrace::client::table

@@ -9,7 +9,10 @@ namespace millrace::client::table {
 
 Result<std::unique_ptr<TableIterator>> make_iterator(std::shared_ptr<TableCore> core, const TableScan& scan);
 
-// Returns the first `count` entries of the spans, without their values. Runs on the client's executor.
+// Like Table::size(). Runs on the client's executor, as does the next function.
+Task<Result<std::uint64_t>> count_entries(std::shared_ptr<TableCore> core);
+
+// Returns the first `count` rows of the spans as they are stored, perhaps without their values.
 Task<Result<std::vector<TableEntry>>> first_keys(std::shared_ptr<TableCore> core, std::vector<Span> spans,
                                                  std::size_t count);
 

@@ -3,6 +3,7 @@
 // A table's key lengths and partitions: checks a caller's keys and turns them into requests. Immutable; any thread.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -34,7 +35,15 @@ struct Span {
 struct Layout {
     TableName name;
     TableConfig config;
-    std::vector<Partition> partitions;  // sorted by `high`; the last one has 1.0
+    std::vector<Partition> partitions;   // sorted by `high`; the last one has 1.0
+    std::optional<std::string> group{};  // see Table::group()
+    // A worker passes the table's guard, and sees the rows as they are stored.
+    bool writes_as_worker = false;
+
+    // Whether the functions below take and give the real keys of states, and leave out the workers' other rows.
+    bool shows_states() const { return group && !writes_as_worker; }
+    // The same table with its rows as they are stored.
+    Layout rows() const { return {name, config, partitions}; }
 
     // The name under which the stores know the table's segments.
     StreamName stream() const { return {name.scope, name.table + "_kvtable"}; }
@@ -47,13 +56,17 @@ struct Layout {
     std::size_t partition_of(std::string_view padded_primary) const;
 
     // The errors are those that millrace/table.h lists.
-    Result<Batch> batch(const TableKey& key, std::string_view value = {}, TableVersion expected = {}) const;
+    Result<Batch> batch(const TableKey& key, std::optional<std::string_view> value = {},
+                        TableVersion expected = {}) const;
     Result<Batch> batch(const std::vector<TablePut>& puts) const;
     Result<Batch> batch(const std::vector<TableRemoval>& removals) const;
+    // With shows_states(), the spans hold more than the scan selects; see shown().
     Result<std::vector<Span>> spans(const TableScan& scan) const;
 
     // REQUIRES: the key has key_bytes() bytes.
     TableEntry entry(SegmentId partition, const wire::TableEntry& stored) const;
+    // Returns a result of entry() as users see it, or nothing if the scan leaves it out. Errors: a damaged row.
+    Result<std::optional<TableEntry>> shown(TableEntry row, const TableScan& scan = {}) const;
 };
 
 }  // namespace millrace::client::table

@@ -5,6 +5,7 @@
 
 #include "common/runtime/at_once.h"
 #include "common/runtime/mutant.h"
+#include "common/wire/table_guard.h"
 #include "common/wire/table_ticket.h"
 
 namespace millrace::client::table {
@@ -16,6 +17,11 @@ static bool is_safe_to_repeat(const Request& request) {
         return std::ranges::any_of(request.entries, has_version, &wire::TableEntry::key);
     if constexpr (std::is_same_v<Request, wire::RemoveTableKeys>) return std::ranges::any_of(request.keys, has_version);
     return true;
+}
+
+static std::string guarded_for(const std::string& group) {
+    return "only the workers of group " + group +
+           " can change its states. To remove one, run `millrace group erase-key " + group + " KEY`";
 }
 
 bool SendWindow::try_take(std::size_t bytes) {
@@ -102,6 +108,11 @@ Error TableCore::refusal(const wire::Message& reply, bool maybe_applied) const {
     }
     const auto* const error = std::get_if<wire::ErrorMessage>(&reply);
     if (error == nullptr) return malformed_reply();
+    if (error->message == wire::kGuardedTableMessage) {
+        const bool knows_group = layout_.group && !layout_.group->empty();
+        return {ErrorCode::kFailedPrecondition,
+                subject() + ": " + (knows_group ? guarded_for(*layout_.group) : error->message), fate};
+    }
     if (error->error_code == 0) return {ErrorCode::kInvalidArgument, subject() + ": " + error->message, fate};
     return {ErrorCode::kInternal, subject() + ": " + error->message, Fate::kUnknown};
 }
@@ -138,7 +149,8 @@ Task<Result<std::vector<std::optional<TableEntry>>>> TableCore::get_all(SegmentI
     std::vector<std::optional<TableEntry>> found(keys.size());
     for (std::size_t i = 0; i < keys.size(); ++i) {
         if (entries[i].key.key != keys[i].key) co_return malformed_reply();
-        if (entries[i].key.version >= 0) found[i] = layout_.entry(partition, entries[i]);
+        if (entries[i].key.version < 0) continue;
+        MR_CO_TRY(found[i], layout_.shown(layout_.entry(partition, entries[i])));
     }
     co_return found;
 }
@@ -159,6 +171,7 @@ Task<Result<std::vector<TableVersion>>> TableCore::put(Batch batch) {
     const std::size_t count = batch.entries.size();
     wire::UpdateTableEntries request;
     request.entries = std::move(batch.entries);
+    if (layout_.writes_as_worker) request.table_segment_offset = wire::kWorkersTableOffset;
     MR_CO_TRY(const auto reply,
               co_await ask(batch.partition, std::move(request), wire::TableEntriesUpdated::kType, batch.bytes));
     std::vector<TableVersion> versions;
@@ -171,6 +184,7 @@ Task<Result<std::vector<TableVersion>>> TableCore::put(Batch batch) {
 
 Task<Result<void>> TableCore::remove(Batch batch) {
     wire::RemoveTableKeys request;
+    if (layout_.writes_as_worker) request.table_segment_offset = wire::kWorkersTableOffset;
     for (wire::TableEntry& entry : batch.entries) request.keys.push_back(std::move(entry.key));
     MR_CO_TRY_VOID(co_await ask(batch.partition, std::move(request), wire::TableKeysRemoved::kType, batch.bytes));
     co_return ok();

@@ -74,6 +74,7 @@ public:
     }
 
     TableConfig config() const override { return layout().config; }
+    std::optional<std::string> group() const override { return layout().group; }
 
     Result<Found> get(const TableKey& key) override { return run<Found>(Kind::kGet, layout().batch(key)); }
     Result<TableVersion> put(const TableKey& key, std::string_view value, TableVersion expected) override {
@@ -91,7 +92,7 @@ public:
     }
     Result<std::unique_ptr<TableIterator>> scan(const TableScan& scan) override { return make_iterator(core_, scan); }
     Result<std::uint64_t> size() override {
-        return block_on<std::uint64_t>(core_->home(), [this] { return core_->size(); });
+        return block_on<std::uint64_t>(core_->home(), [this] { return count_entries(core_); });
     }
 
     void get_async(const TableKey& key, Done<std::optional<TableEntry>> done) override {

@@ -39,6 +39,12 @@ inline AttributeId policy_attribute() {
     return id;
 }
 
+// Odd while only the workers of a group may change the table (common/wire/table_guard.h).
+inline AttributeId table_guard_attribute() {
+    static const AttributeId id = tagged_attribute("mr-guard", 0);
+    return id;
+}
+
 inline constexpr std::string_view kOffsetAtTag = "mr-time@";
 
 // A computed attribute: all bytes stored at or after `time_ms` lie at or beyond this offset.

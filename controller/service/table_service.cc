@@ -3,6 +3,7 @@
 
 #include "controller/service/service.h"
 #include "proto/controller/create_id.h"
+#include "proto/controller/table_group.h"
 
 namespace millrace::controller::tables {
 
@@ -81,6 +82,11 @@ Task<Result<pb::KeyValueTableConfigResponse>> TableService::configuration(pb::Ke
     MR_CO_TRY(const auto table, co_await find(request));
     if (!table) co_return with_status<Reply>(Reply::TABLE_NOT_FOUND);
     auto reply = with_status<Reply>(Reply::SUCCESS);
+    MR_CO_TRY(const bool is_owned, co_await store_.is_owned(*table));
+    // Every client asks for this when it opens a table. So no way of deleting a group needs a step that frees it.
+    if (table->record.guarded() && !is_owned)
+        MR_CO_TRY_VOID(co_await lifecycle_.release(table->name, table->record.owner().id(), deadline()));
+    if (table->record.has_owner()) proto::set_table_group(reply, is_owned ? owner_of(*table) : "");
     pb::KeyValueTableConfig& config = *reply.mutable_config();
     config.set_scope(request.scope());
     config.set_kvtname(request.kvtname());
@@ -98,6 +104,8 @@ Task<Result<pb::DeleteKVTableStatus>> TableService::remove(pb::KeyValueTableInfo
     MR_CO_TRY(const auto table, co_await store_.load({request.scope(), request.kvtname()}));
     if (!table || proto::is_after(table->created.number(), proto::ticket_of(request)))
         co_return with_status<Reply>(Reply::TABLE_NOT_FOUND);
+    MR_CO_TRY(const bool is_owned, co_await store_.is_owned(*table));
+    if (is_owned) co_return proto::owned_table(table->name.to_string(), owner_of(*table));
     MR_CO_TRY_VOID(co_await lifecycle_.remove(*table, deadline()));
     co_return with_status<Reply>(Reply::SUCCESS);
 }

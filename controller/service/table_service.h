@@ -28,6 +28,7 @@ public:
     Task<Result<pb::DeleteScopeStatus>> delete_scope_recursive(pb::ScopeInfo request);
 
     ScopeDeletion& scope_deletion() { return scopes_; }
+    Lifecycle& lifecycle() { return lifecycle_; }
 
     // Continues the unfinished changes of all controllers in the background.
     Task<Result<void>> resume();

@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "controller/tables/lifecycle.h"
 
+#include "common/base/error_reasons.h"
+#include "common/model/store_attributes.h"
 #include "common/runtime/at_once.h"
 #include "common/telemetry/log.h"
+#include "common/wire/table_guard.h"
 #include "controller/segments/requests.h"
 
 namespace millrace::controller::tables {
@@ -13,6 +16,9 @@ constexpr std::chrono::seconds kPartitionCallTimeout{30};
 // Each lost race means that another change has succeeded, so only damaged metadata or a flood of changes reaches this
 // limit.
 constexpr int kRacesMax = 100;
+constexpr int kStatePartitions = 4;
+// The rows that workers keep beside the states have names of this length.
+constexpr int kStateKeyBytesMin = 32;
 
 Error contended(const StreamName& name) {
     return {ErrorCode::kUnavailable, "table '" + name.to_string() + "' conflicts with other changes; try again",
@@ -33,6 +39,10 @@ std::vector<stream::Segment> partitions_of(const StoredTable& table) {
     return stream::first_epoch(static_cast<std::size_t>(table.record.partitions()),
                                static_cast<std::uint32_t>(table.record.first_number()), 0)
         .segments;
+}
+
+std::string owner_of(const StoredTable& table) {
+    return table.record.owner().scope() + "/" + table.record.owner().group();
 }
 
 Lifecycle::Lifecycle(Runtime runtime, TableStore& store, segments::Segments& segments)
@@ -82,6 +92,62 @@ Task<Result<void>> Lifecycle::remove(StoredTable table, Deadline deadline) {
         if (*begun) MR_LOG_INFO("table is being deleted", {"table", job});
     }
     co_return contended(table.name);
+}
+
+Task<Result<StoredTable>> Lifecycle::claim(StreamName name, records::TableOwner group, int key_bytes, bool adopts,
+                                           Deadline deadline) {
+    const std::string subject = "table " + name.to_string();
+    for (int race = 0; race < kRacesMax; ++race) {
+        MR_CO_TRY(auto table, co_await find(name, deadline));
+        if (!table && key_bytes == 0) co_return does_not_exist(Missing::Kind::kTable, name.to_string());
+        if (const int bytes = table ? table->record.primary_key_bytes() : key_bytes; bytes < kStateKeyBytesMin) {
+            co_return Error{ErrorCode::kInvalidArgument,
+                            subject + " has keys of " + std::to_string(bytes) + " bytes; states need at least 32"};
+        }
+        records::KeyValueTableRecord wanted = table ? table->record : records::KeyValueTableRecord{};
+        *wanted.mutable_owner() = group;
+        wanted.set_guarded(true);
+        if (!table) {
+            wanted.set_partitions(kStatePartitions);
+            wanted.set_primary_key_bytes(key_bytes);
+            MR_CO_TRY_VOID(check_config(wanted));
+            MR_CO_TRY_VOID(co_await create(name, std::move(wanted), {}, deadline));
+            continue;
+        }
+        if (table->record.has_owner() && table->record.owner().id() != group.id()) {
+            const std::string holds = subject + " holds the states of group " + owner_of(*table);
+            MR_CO_TRY(const bool is_owned, co_await store_.is_owned(*table));
+            if (is_owned) co_return Error{ErrorCode::kFailedPrecondition, holds + ". Use another table"};
+            if (!adopts) {
+                co_return Error{ErrorCode::kFailedPrecondition,
+                                holds + " from before its deletion. To start without them, run `millrace table " +
+                                    "delete " + name.to_string() + "`"};
+            }
+        } else if (table->record.guarded()) {
+            co_return std::move(*table);
+        }
+        table->record = std::move(wanted);
+        MR_CO_TRY_VOID(co_await begin_guard_change(std::move(*table)));
+    }
+    co_return contended(name);
+}
+
+Task<Result<void>> Lifecycle::release(StreamName name, std::string group_id, Deadline deadline) {
+    for (int race = 0; race < kRacesMax; ++race) {
+        MR_CO_TRY(auto table, co_await find(name, deadline));
+        if (!table || !table->record.guarded() || table->record.owner().id() != group_id) co_return ok();
+        table->record.set_guarded(false);
+        MR_CO_TRY_VOID(co_await begin_guard_change(std::move(*table)));
+    }
+    co_return contended(name);
+}
+
+// After a lost race too, the caller's next find() shows the outcome.
+Task<Result<void>> Lifecycle::begin_guard_change(StoredTable table) {
+    const Result<bool> begun = co_await store_.begin_guard_change(table);
+    jobs_.start(table.name.to_string());  // even after an error, because the write may have succeeded
+    if (!begun) co_return begun.error();
+    co_return ok();
 }
 
 Task<Result<void>> Lifecycle::resume() {
@@ -148,7 +214,41 @@ Task<Result<bool>> Lifecycle::finish_creation(StoredTable table) {
         co_return false;
     }
     if (!created) co_return created.error();
+    if (table.record.has_owner()) {
+        MR_CO_TRY(const bool is_set, co_await set_guards(table));
+        if (!is_set) co_return false;
+    }
     co_return co_await store_.end_creation(std::move(table));
+}
+
+// A slow controller may still be working on the previous change. It has read the attributes before this change began,
+// so raising each of them, even one that is right already, makes its requests fail.
+Task<Result<bool>> Lifecycle::set_guards(StoredTable table) {
+    const std::vector<std::string> names = segment_names_of(table);
+    const auto deadline = [this] { return Deadline::after(runtime_.clock, kPartitionCallTimeout); };
+    std::map<std::string, std::int64_t> before;
+    const auto read = [&](std::string segment) -> Task<Result<void>> {
+        MR_CO_TRY(const auto value,
+                  co_await segments::attribute(segments_, segment, table_guard_attribute(), deadline()));
+        before[segment] = value;
+        co_return ok();
+    };
+    MR_CO_TRY_VOID(co_await for_each_at_once(names, std::cref(read)));
+    MR_CO_TRY(const auto current, co_await reload(table));
+    if (!current || current->version != table.version) co_return false;
+    bool is_set = true;
+    const auto raise = [&](std::string segment) -> Task<Result<void>> {
+        const AttributeId id = table_guard_attribute();
+        const std::int64_t old = before.at(segment);
+        std::int64_t value = std::clamp<std::int64_t>(old, 0, INT64_MAX - 2) + 1;
+        if (wire::is_guarded(value) != table.record.guarded()) ++value;
+        MR_CO_TRY_VOID(co_await segments::set_attribute(segments_, segment, id, old, value, deadline()));
+        MR_CO_TRY(value, co_await segments::attribute(segments_, segment, id, deadline()));
+        if (wire::is_guarded(value) != table.record.guarded()) is_set = false;
+        co_return ok();
+    };
+    MR_CO_TRY_VOID(co_await for_each_at_once(names, std::cref(raise)));
+    co_return is_set;
 }
 
 Task<Result<bool>> Lifecycle::finish_deletion(StoredTable table) {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Creates and deletes key-value tables. A change is recorded first, then made in the segment store, then marked as
-// finished. Any controller can finish it, and several may do so at once.
-// Thread rule: one executor. Lifetime: close() must have completed before destruction.
+// Creates, guards and deletes key-value tables. A change is recorded first, then made in the segment store, then marked
+// as finished. Any controller can finish it, and several may do so at once. Thread rule: one executor. Lifetime:
+// close() must have completed before destruction.
 #pragma once
 
 #include "controller/segments/segments.h"
@@ -12,6 +12,8 @@
 namespace millrace::controller::tables {
 
 std::vector<stream::Segment> partitions_of(const StoredTable& table);
+// SCOPE/GROUP. REQUIRES: the table has an owner.
+std::string owner_of(const StoredTable& table);
 
 class Lifecycle {
 public:
@@ -22,8 +24,17 @@ public:
                               Deadline deadline);
     // Waits while the table is being created or deleted, so that clients never see an incomplete table.
     Task<Result<std::optional<StoredTable>>> find(StreamName name, Deadline deadline);
-    // Never deletes a later table of the same name.
+    // Never deletes a later table of the same name. Ignores the guard.
     Task<Result<void>> remove(StoredTable table, Deadline deadline);
+
+    // Gives the table to a reader group, and returns when only workers can change it. Creates a missing table unless
+    // `key_bytes` is 0. The states of a group that has freed the table pass to another one only if that `adopts` them.
+    // Errors: kNotFound, kInvalidArgument (the keys are too short), kFailedPrecondition (another group's states).
+    // REQUIRES: feature level 7.
+    Task<Result<StoredTable>> claim(StreamName name, records::TableOwner group, int key_bytes, bool adopts,
+                                    Deadline deadline);
+    // Ends the guard if it is for the group with this id.
+    Task<Result<void>> release(StreamName name, std::string group_id, Deadline deadline);
 
     // Continues the unfinished changes of all controllers in the background.
     Task<Result<void>> resume();
@@ -33,6 +44,8 @@ public:
 private:
     Task<Result<void>> finish_change(StreamName name);
     Task<Result<bool>> finish_creation(StoredTable table);
+    Task<Result<void>> begin_guard_change(StoredTable table);
+    Task<Result<bool>> set_guards(StoredTable table);
     Task<Result<bool>> finish_deletion(StoredTable table);
     // Returns nothing if the table was deleted, even if a new table now has its name.
     Task<Result<std::optional<StoredTable>>> reload(StoredTable table);

@@ -69,6 +69,17 @@ Task<Result<std::vector<StreamName>>> TableStore::unfinished() {
     co_return names;
 }
 
+Task<Result<bool>> TableStore::is_owned(StoredTable table) {
+    if (!table.record.guarded()) co_return false;
+    const records::TableOwner& owner = table.record.owner();
+    const std::string path = store::reader_group_path({owner.scope(), owner.group()}).node;
+    const Result<metadata::Node> node = co_await nodes_.get(path, metadata::Freshness::kLatest);
+    if (!node && node.error().is(ErrorCode::kNotFound)) co_return false;
+    if (!node) co_return node.error();
+    MR_CO_TRY(const auto group, store::parsed<records::ReaderGroupRecord>(path, node->value));
+    co_return group.id() == owner.id();
+}
+
 Task<Result<bool>> TableStore::begin_creation(StreamName name, records::KeyValueTableRecord record,
                                               proto::Ticket ticket) {
     const std::string scope = store::scope_path(name.scope).node;
@@ -97,6 +108,13 @@ Task<Result<bool>> TableStore::begin_creation(StreamName name, records::KeyValue
     MR_CO_TRY(const store::Operations checks, co_await store::creation_checks(nodes_, name, path.node, ticket));
     operations.insert(operations.end(), checks.begin(), checks.end());
     co_return co_await change(std::move(operations), Purpose::kOrdinary);
+}
+
+Task<Result<bool>> TableStore::begin_guard_change(StoredTable table) {
+    table.record.set_creating(true);
+    auto operations = rewrite(table);
+    operations.emplace_back(metadata::Create{store::table_intent_path(table.name).node, ""});
+    return change(std::move(operations), Purpose::kOrdinary);
 }
 
 Task<Result<bool>> TableStore::end_creation(StoredTable table) {

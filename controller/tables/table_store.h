@@ -40,10 +40,15 @@ public:
     // Tables that are being created or deleted.
     Task<Result<std::vector<StreamName>>> unfinished();
 
+    // Whether the table is guarded for a group that still exists.
+    Task<Result<bool>> is_owned(StoredTable table);
+
     // The methods below return false if they lose a race. The caller then reads the table again.
 
     // Assigns numbers to the table's segments. kNotFound: the scope is missing or is being deleted.
     Task<Result<bool>> begin_creation(StreamName name, records::KeyValueTableRecord record, proto::Ticket ticket);
+    // Stores the table's owner and guard. The steps of a creation then carry them to its segments. REQUIRES: ready().
+    Task<Result<bool>> begin_guard_change(StoredTable table);
     Task<Result<bool>> end_creation(StoredTable table);
     Task<Result<bool>> begin_deletion(StoredTable table);
     Task<Result<bool>> end_deletion(StoredTable table);

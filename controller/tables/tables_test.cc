@@ -5,19 +5,23 @@
 // resumes and must do no harm.
 #include <gtest/gtest.h>
 
+#include "common/wire/table_guard.h"
 #include "controller/service/table_service.h"
+#include "controller/service/uuid.h"
 #include "controller/testing/cluster.h"
+#include "proto/controller/table_group.h"
 
 namespace millrace::controller::tables {
 namespace {
 
 using Created = pb::CreateKeyValueTableStatus;
 using service::Service;
+using Guards = std::map<std::string, std::int64_t>;  // the attribute of each segment
 
 // One controller's connection to the segment store. Calls wait while `frozen` is set.
 class Link final : public segments::Segments {
 public:
-    explicit Link(std::set<std::string>& stored) : stored_{stored} {}
+    Link(std::set<std::string>& stored, Guards& guards) : stored_{stored}, guards_{guards} {}
 
     bool frozen = false;
     bool dead = false;
@@ -29,6 +33,15 @@ public:
     Task<Result<void>> truncate(std::string, std::int64_t, Deadline, wire::CreationTicket) override { co_return ok(); }
     Task<Result<std::int64_t>> length(std::string, Deadline) override { co_return std::int64_t{0}; }
     Task<Result<wire::Message>> ask(std::string name, wire::Message request, Deadline) override {
+        if (std::holds_alternative<wire::GetSegmentAttribute>(request)) {
+            MR_CO_TRY_VOID(co_await travel());
+            co_return wire::Message{wire::SegmentAttribute{0, guards_[name]}};
+        }
+        if (const auto* update = std::get_if<wire::UpdateSegmentAttribute>(&request)) {
+            MR_CO_TRY_VOID(co_await travel());
+            if (guards_[name] == update->expected_value) guards_[name] = update->new_value;
+            co_return wire::Message{wire::SegmentAttributeUpdated{}};
+        }
         const bool creates = std::holds_alternative<wire::CreateTableSegment>(request);
         const bool existed = stored_.contains(name);
         MR_CO_TRY_VOID(co_await set(name, creates));
@@ -37,16 +50,21 @@ public:
     }
 
 private:
-    Task<Result<void>> set(std::string name, bool exists) {
+    Task<Result<void>> travel() {
         co_await yield();
         while (frozen) co_await thawed.wait();
         if (dead) co_return Error{ErrorCode::kUnavailable, "the link is dead"};
+        co_return ok();
+    }
+    Task<Result<void>> set(std::string name, bool exists) {
+        MR_CO_TRY_VOID(co_await travel());
         stored_.erase(name);
         if (exists) stored_.insert(name);
         co_return ok();
     }
 
     std::set<std::string>& stored_;
+    Guards& guards_;
 };
 
 pb::ScopeInfo the_scope() {
@@ -75,7 +93,7 @@ struct Rig {
     struct Process {
         Rig& rig;
         metadata::MemoryMetadataStore nodes{rig.runtime.clock, rig.ensemble};
-        Link link{rig.stored};
+        Link link{rig.stored, rig.guards};
         store::StreamStore store{nodes, rig.runtime.clock};
         workflow::Engine engine{rig.runtime, store, link};
         Service streams{rig.runtime, store, link, engine, rig.topology};
@@ -128,9 +146,31 @@ struct Rig {
         *config.add_startingstreamcuts() = Cluster::cut({"s", "t"}, {});
         return config;
     }
+    records::TableOwner owner(const std::string& name) {
+        run(b.streams.create_reader_group(group(name))).value();
+        records::TableOwner owner;
+        owner.set_scope("s");
+        owner.set_group(name);
+        owner.set_id(run(b.store.reader_group({"s", name}))->record.id());
+        return owner;
+    }
+    Task<Result<StoredTable>> claim(Process& by, const records::TableOwner& owner, bool adopts = false) {
+        return by.tables.lifecycle().claim({"s", "t"}, owner, 32, adopts, soon());
+    }
+    Task<Result<void>> release(Process& by, const records::TableOwner& owner) {
+        return by.tables.lifecycle().release({"s", "t"}, owner.id(), soon());
+    }
+    Deadline soon() { return Deadline::after(runtime.clock, std::chrono::minutes{1}); }
+    std::ptrdiff_t guarded() const {
+        return std::ranges::count_if(guards, wire::is_guarded, &Guards::value_type::second);
+    }
+
     // Returns the segments, and the named nodes with their values.
     std::set<std::string> state() const {
         std::set<std::string> all = stored;
+        for (const auto& [segment, value] : guards) {
+            if (wire::is_guarded(value)) all.insert("the guard of " + segment);
+        }
         for (const std::string& path : a.nodes.paths()) {
             if (path.find('+', path.rfind('/')) == std::string::npos || path.starts_with(store::kRetired)) continue;
             all.insert(path + "=" + a.nodes.peek(path)->value);
@@ -142,6 +182,7 @@ struct Rig {
     Runtime runtime = world.add_node("controllers").runtime();
     std::shared_ptr<metadata::MemoryEnsemble> ensemble = std::make_shared<metadata::MemoryEnsemble>();
     std::set<std::string> stored;
+    Guards guards;
     service::SingleServer topology{{"controller", 9090}, {"store", 12345}, 16};
     Process a{*this};
     Process b{*this};
@@ -200,6 +241,21 @@ TEST(TableWalk, Deletion) {
         });
 }
 
+TEST(TableWalk, TheGuardFollowsTheLastChange) {
+    records::TableOwner owner;
+    walk(
+        [&](Rig& rig) {
+            rig.run(rig.b.tables.create(shaped(2, 32))).value();
+            owner = rig.owner("g");
+            rig.begin(rig.claim(rig.a, owner));
+        },
+        [&](Rig& rig) {
+            EXPECT_EQ(rig.guarded(), 2);
+            rig.run(rig.release(rig.b, owner)).value();
+            EXPECT_EQ(rig.guarded(), 0);
+        });
+}
+
 TEST(TableWalk, RecursiveDeletionOfAScope) {
     walk(
         [](Rig& rig) {
@@ -241,6 +297,30 @@ TEST_F(TableCalls, AScopeWithATableIsNotEmpty) {
     run(a.tables.remove(named())).value();
     EXPECT_EQ(run(b.streams.delete_scope(the_scope()))->status(), pb::DeleteScopeStatus::SUCCESS);
     EXPECT_EQ(run(a.tables.create(shaped()))->status(), Created::SCOPE_NOT_FOUND);
+}
+
+TEST_F(TableCalls, StatesBelongToTheirGroupUntilItIsDeleted) {
+    const records::TableOwner first = owner("g");
+    const records::TableOwner second = owner("h");
+    const auto group_of_table = [&] { return proto::table_group(run(b.tables.configuration(named())).value()); };
+    run(claim(a, first)).value();
+    EXPECT_EQ(guarded(), 4);
+    EXPECT_EQ(group_of_table(), "s/g");
+    EXPECT_EQ(run(b.tables.remove(named())).error().code(), ErrorCode::kFailedPrecondition);
+    EXPECT_EQ(run(claim(b, second, true)).error().code(), ErrorCode::kFailedPrecondition);
+    run(release(b, second)).value();
+    EXPECT_EQ(guarded(), 4);
+
+    pb::ReaderGroupInfo info;
+    info.set_scope("s");
+    info.set_readergroup("g");
+    info.set_readergroupid(service::uuid_text(first.id()));
+    ASSERT_EQ(run(a.streams.delete_reader_group(info))->status(), pb::DeleteReaderGroupStatus::SUCCESS);
+    EXPECT_EQ(group_of_table(), "");
+    EXPECT_EQ(guarded(), 0);
+    EXPECT_EQ(run(claim(b, owner("g"))).error().code(), ErrorCode::kFailedPrecondition) << "it would count twice";
+    run(claim(b, second, true)).value();
+    EXPECT_EQ(group_of_table(), "s/h");
 }
 
 TEST_F(TableCalls, RefuseBadRequests) {

@@ -15,7 +15,7 @@ namespace millrace::container {
 
 bool is_storable(const Segment& segment, const AttributeId& id) {
     return !is_internal_name(segment.name) && id.bytes != policy_attribute().bytes &&
-           !as_text(id.bytes).starts_with(kOffsetAtTag);
+           id.bytes != table_guard_attribute().bytes && !as_text(id.bytes).starts_with(kOffsetAtTag);
 }
 
 Lsn SegmentTable::begin_rearranging(std::int64_t now_ms) {

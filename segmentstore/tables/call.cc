@@ -8,7 +8,9 @@
 #include <span>
 
 #include "common/base/transient.h"
+#include "common/model/store_attributes.h"
 #include "common/runtime/mutant.h"
+#include "common/wire/table_guard.h"
 
 namespace millrace::tables {
 
@@ -22,6 +24,11 @@ static bool is_well_formed(const wire::ChangeTable& message) {
            std::ranges::all_of(sizes, [](std::int32_t size) { return size > 0; }) &&
            std::accumulate(sizes.begin(), sizes.end(), std::int64_t{0}) == std::ssize(message.entries) &&
            !(message.removes && std::ranges::any_of(message.entries, has_value));
+}
+
+static bool has_guard(const container::Segment& table) {
+    const auto found = table.attributes.find({table_guard_attribute().bytes});
+    return found != table.attributes.end() && wire::is_guarded(found->second.value);
 }
 
 std::optional<Answer> Call::from_memory() {
@@ -113,6 +120,8 @@ std::optional<Answer> Call::change(Change::Kind kind, std::int64_t expected_leng
     });
     if (verdict == TableVerdict::kBadVersion) return answer(wire::TableKeyBadVersion{});
     if (verdict == TableVerdict::kNoSuchKey) return answer(wire::TableKeyDoesNotExist{});
+    if (writes && expected_length != wire::kWorkersTableOffset && has_guard(*segment_))
+        return illegal(std::string{wire::kGuardedTableMessage});
     if (const auto refused = container_.refusal(); refused && writes) return Answer{*refused};
 
     const std::int64_t first_version = state_->table(id()).length;
@@ -137,6 +146,7 @@ std::optional<Answer> Call::change_once(const wire::ChangeTable& message) {
     if (last != nullptr ? last->sequence > message.sequence : !receipts.is_complete_from(message.ticket))
         return answer_with(nullptr, fact());
     if (segment_->admitted.sealed) return Answer{Status::kSealed, fact()};
+    if (has_guard(*segment_)) return illegal(std::string{wire::kGuardedTableMessage});
     if (!may_change()) return std::nullopt;
     // A request that changes no key needs its receipt too, or a late copy could find its conditions true.
     if (const auto refused = container_.refusal()) return Answer{*refused};

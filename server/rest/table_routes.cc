@@ -27,13 +27,15 @@ Task<Result<std::shared_ptr<client::table::TableCore>>> open_table(Call& call, c
 Answer describe_table(Call& call) {
     client::table::SendWindow window;
     MR_CO_TRY(const auto table, co_await open_table(call, window));
-    MR_CO_TRY(const std::uint64_t entries, co_await table->size());
+    MR_CO_TRY(const std::uint64_t entries, co_await client::table::count_entries(table));
     const client::table::Layout& layout = table->layout();
-    co_return json_reply({{"table", layout.name.to_string()},
-                          {"partitions", layout.config.partitions},
-                          {"key_bytes", layout.config.primary_key_bytes},
-                          {"secondary_key_bytes", layout.config.secondary_key_bytes},
-                          {"entries", entries}});
+    Json reply{{"table", layout.name.to_string()},
+               {"partitions", layout.config.partitions},
+               {"key_bytes", layout.config.primary_key_bytes},
+               {"secondary_key_bytes", layout.config.secondary_key_bytes},
+               {"entries", entries}};
+    if (layout.group && !layout.group->empty()) reply["group"] = *layout.group;
+    co_return json_reply(std::move(reply));
 }
 
 Answer list_table_entries(Call& call) {
@@ -45,7 +47,8 @@ Answer list_table_entries(Call& call) {
     const std::optional<std::string> from = from_base64(call.text("from"), Base64::kUrl);
     if (!from || (!from->empty() && from->size() != layout.key_bytes()))
         co_return bad_input("from must be the field next of an earlier reply about this table");
-    MR_CO_TRY(std::vector<client::table::Span> spans, layout.spans({.prefix = call.text("prefix")}));
+    const TableScan scan{.prefix = call.text("prefix")};
+    MR_CO_TRY(std::vector<client::table::Span> spans, layout.spans(scan));
     for (client::table::Span& span : spans) span.from = std::max(span.from, *from);
     std::erase_if(spans, [](const client::table::Span& span) { return span.from > span.to; });
     MR_CO_TRY(const auto keys,
@@ -54,11 +57,13 @@ Answer list_table_entries(Call& call) {
     Json entries = Json::array();
     auto key = keys.begin();
     for (std::size_t read = 0; key != keys.end() && key - keys.begin() < limit && read < kPageValueBytesMax; ++key) {
-        MR_CO_TRY(auto wanted, layout.batch(key->key));
+        MR_CO_TRY(const auto selected, layout.shown(*key, scan));
+        if (!selected) continue;
+        MR_CO_TRY(auto wanted, layout.batch(selected->key));
         MR_CO_TRY(const auto entry, co_await table->get(std::move(wanted)));
         if (!entry) continue;  // removed meanwhile
         read += entry->value.size();
-        const TableKey shown = key->key.trimmed();
+        const TableKey shown = layout.shows_states() ? entry->key : entry->key.trimmed();
         entries.push_back({{"key", to_base64(shown.primary)},
                            {"secondary_key", to_base64(shown.secondary)},
                            {"version", entry->version.to_string()},

@@ -115,11 +115,12 @@ struct TableOptions {
 };
 
 // A successful update is durable, and every later read sees it. Errors:
-//   kVersionMismatch  a condition does not hold; the request has certainly changed nothing
-//   kInvalidArgument  a key is too long, or a batch is empty, repeats a key or has several primary keys
-//   kTooLarge         a value or a batch exceeds its limit
-//   kNotFound         the table was deleted; this object never reaches a new table of the same name
-//   kUnavailable      the timeout has passed, or the outcome is unknown
+//   kVersionMismatch     a condition does not hold; the request has certainly changed nothing
+//   kInvalidArgument     a key is too long, or a batch is empty, repeats a key or has several primary keys
+//   kTooLarge            a value or a batch exceeds its limit
+//   kFailedPrecondition  the table holds the states of a group, and only its workers can change it
+//   kNotFound            the table was deleted; this object never reaches a new table of the same name
+//   kUnavailable         the timeout has passed, or the outcome is unknown
 // The client repeats a request whose reply is lost, and an update still takes effect at most once. After an error with
 // Fate::kUnknown, read the key to find out whether it has.
 class Table {
@@ -128,6 +129,10 @@ public:
     virtual ~Table() = default;
 
     virtual TableConfig config() const = 0;
+    // Set if the table holds the states of workers (docs/use/state.md): their group as SCOPE/GROUP when the table was
+    // opened, or an empty string if the group had freed it. Such a table has keys of any length, without padding, and a
+    // scan returns those that are stored under a hash out of order.
+    virtual std::optional<std::string> group() const = 0;
 
     // Empty if the key does not exist.
     virtual Result<std::optional<TableEntry>> get(const TableKey& key) = 0;
@@ -167,7 +172,7 @@ public:
     virtual Result<bool> create(const TableName& table, const TableConfig& config = {}) = 0;
     virtual Result<std::vector<std::string>> list(const std::string& scope) = 0;  // sorted
     virtual Result<std::unique_ptr<Table>> open(const TableName& table, TableOptions options = {}) = 0;
-    // Deletes the table with all its entries.
+    // Deletes the table with all its entries. kFailedPrecondition: it holds the states of a group.
     virtual Result<void> remove(const TableName& table) = 0;
 };
 
