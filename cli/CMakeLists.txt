@@ -68,7 +68,6 @@ if(NOT MILLRACE_SANITIZER)
 endif()
 target_link_libraries(millrace PRIVATE $<TARGET_OBJECTS:millrace_byte_buffer> millrace_cli)
 set_target_properties(millrace PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin UNITY_BUILD OFF)
-add_dependencies(millrace_system_tests millrace)
 install(TARGETS millrace RUNTIME COMPONENT server)
 
 millrace_test(cli

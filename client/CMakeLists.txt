@@ -39,11 +39,11 @@ add_subdirectory(testing)
 millrace_test(client_writer
   SOURCES writer/batching_test.cc writer/block_test.cc writer/shared_connections_test.cc writer/topic_check_test.cc
     writer/writer_test.cc writer/writer_time_test.cc
-  USES client client_testing sim)
+  USES client client_testing sim SMOKE)
 millrace_test(client_reader
   SOURCES group/codec_test.cc group/decisions_test.cc reader/reader_test.cc reader/record_runs_test.cc
     reader/segment_graph_test.cc vectors/vectors_test.cc
-  USES client client_testing sim)
+  USES client client_testing sim SMOKE)
 if(TARGET millrace_client_reader_test)
   target_compile_definitions(millrace_client_reader_test PRIVATE MILLRACE_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
 endif()

@@ -3,7 +3,7 @@
 # A room is a folder, a namespace and a library. millrace_library() and millrace_test() are all that a room's CMakeLists.txt
 # needs. docs/internals/change.md gives the reasons for the levels of optimisation.
 
-include(MillraceTiers)
+include(MillraceChecks)
 
 # A CMakeLists.txt sets this variable to "speed" or "size", for its folder and those below.
 set(MILLRACE_OPTIMIZE speed)
@@ -51,15 +51,6 @@ if(NOT MILLRACE_CLIENT_ONLY)
   target_compile_options(millrace_byte_buffer PRIVATE -O2)
 endif()
 
-# scripts/sanitize.py finds the tests of a changed file in this list. Each line is a JSON object.
-set(MILLRACE_ROOMS_FILE ${PROJECT_BINARY_DIR}/rooms.jsonl)
-file(WRITE ${MILLRACE_ROOMS_FILE} "")
-function(millrace_record kind name sources uses sanitizer)
-  file(RELATIVE_PATH folder ${PROJECT_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR})
-  file(APPEND ${MILLRACE_ROOMS_FILE} "{\"kind\": \"${kind}\", \"name\": \"${name}\", \"folder\": \"${folder}\", "
-    "\"sources\": \"${sources}\", \"uses\": \"${uses}\", \"sanitizer\": \"${sanitizer}\"}\n")
-endfunction()
-
 # Each library is also linked, whole, with nothing but the libraries that it declares, into an empty program: an undeclared
 # dependency is a link error there. One build suffices for this.
 if(MILLRACE_SANITIZER)
@@ -75,7 +66,6 @@ endif()
 # beginning of their paths; "." names all.
 function(millrace_library room)
   cmake_parse_arguments(ROOM "NO_PCH" "" "SOURCES;USES;LIBRARIES;UNOPTIMIZED;EXCEPT" ${ARGN})
-  millrace_record(library ${room} "${ROOM_SOURCES}" "${ROOM_USES}" "")
   set(target millrace_${room})
   set(once "")
   if(ROOM_UNOPTIMIZED AND MILLRACE_FLAGS_once AND NOT MILLRACE_OPTIMIZE_ALL)
@@ -111,30 +101,31 @@ function(millrace_library room)
   elseif(MILLRACE_LINK_TESTS)
     add_executable(${target}_link_test ${PROJECT_SOURCE_DIR}/cmake/link_test.cc)
     target_link_libraries(${target}_link_test PRIVATE $<LINK_LIBRARY:WHOLE_ARCHIVE,${target}>)
-    millrace_add_test(link.${room} $<TARGET_FILE:${target}_link_test>)
-    set_tests_properties(link.${room} PROPERTIES LABELS "unit;second")
-    millrace_place(link.${room} ${target}_link_test)
+    millrace_check(link.${room} always 0 BUILDS ${target}_link_test COMMAND $<TARGET_FILE:${target}_link_test>)
   endif()
 endfunction()
 
-# millrace_test(<name> SOURCES a_test.cc [USES room...] [LIBRARIES external...] [LABELS unit] [SANITIZER address]
-#               [SECOND pattern...] [OPTIMIZED] [NO_PCH])
-# One program of GoogleTest cases. LABELS: unit (default), sim, conformance, system. SANITIZER names the one that checks the
-# program after a change: address (default), thread for code that meets threads, or none if that would take minutes.
+# millrace_test(<name> SOURCES a_test.cc [USES room...] [LIBRARIES external...] [SMOKE] [COST seconds]
+#               [SANITIZER address] [OPTIMIZED] [NO_PCH])
+# One program of GoogleTest cases, with the label "always" or "smoke". State the COST of one that runs for long, so that it
+# starts early. SANITIZER names the one that checks it in scripts/sanitize.sh: address (default), thread for code that meets
+# threads, or none if that would take minutes.
 # OPTIMIZED is for a program that spends its time in its own sources, such as a simulation with its workload.
-# SECOND moves the cases that match GoogleTest's patterns to the second tier. tests/tiers.cmake moves whole programs.
 function(millrace_test name)
   if(MILLRACE_CLIENT_ONLY)
     return()
   endif()
-  cmake_parse_arguments(TEST "NO_PCH;OPTIMIZED" "SANITIZER" "SOURCES;USES;LIBRARIES;LABELS;SECOND" ${ARGN})
-  if(NOT TEST_LABELS)
-    set(TEST_LABELS unit)
+  cmake_parse_arguments(TEST "NO_PCH;OPTIMIZED;SMOKE" "COST;SANITIZER" "SOURCES;USES;LIBRARIES" ${ARGN})
+  set(label always)
+  if(TEST_SMOKE)
+    set(label smoke)
+  endif()
+  if(NOT TEST_COST)
+    set(TEST_COST 3)
   endif()
   if(NOT TEST_SANITIZER)
     set(TEST_SANITIZER address)
   endif()
-  millrace_record(test ${name} "${TEST_SOURCES}" "${TEST_USES}" ${TEST_SANITIZER})
   set(target millrace_${name}_test)
   add_executable(${target} ${TEST_SOURCES})
   if(TEST_OPTIMIZED)
@@ -145,24 +136,8 @@ function(millrace_test name)
   list(TRANSFORM TEST_USES PREPEND millrace_)
   target_link_libraries(${target} PRIVATE GTest::gmock GTest::gtest GTest::gtest_main ${TEST_USES} ${TEST_LIBRARIES})
   target_link_libraries(${target} PRIVATE $<TARGET_OBJECTS:millrace_byte_buffer>)
-  if(NOT MILLRACE_SANITIZER OR MILLRACE_SANITIZER STREQUAL TEST_SANITIZER)
-    add_dependencies(millrace_tests ${target})
-    set(built_here ";checked")
-  endif()
-  # Builds with a sanitizer have no tiers. There the label "checked" marks the programs that millrace_tests makes.
-  set(options "ignore_noninstrumented_modules=1 suppressions=${PROJECT_SOURCE_DIR}/cmake/tsan.supp")
-  if(MILLRACE_SANITIZER STREQUAL "address" AND TEST_SANITIZER STREQUAL "none")
-    # The slow programs run in four shards instead, because the longest takes over half an hour in one process.
-    foreach(shard RANGE 3)
-      add_test(NAME program.${name}.${shard} COMMAND ${target} --gtest_brief=1)
-      set_tests_properties(program.${name}.${shard} PROPERTIES LABELS "${TEST_LABELS}" TIMEOUT 1800
-        ENVIRONMENT "GTEST_TOTAL_SHARDS=4;GTEST_SHARD_INDEX=${shard}")
-    endforeach()
-  elseif(MILLRACE_SANITIZER)
-    add_test(NAME program.${name} COMMAND ${target} --gtest_brief=1)
-    set_tests_properties(program.${name} PROPERTIES LABELS "${TEST_LABELS}${built_here}" TIMEOUT 1800
-      ENVIRONMENT "TSAN_OPTIONS=${options}")
-  else()
-    millrace_register_tiers(${name} ${target} "${TEST_LABELS}" "${TEST_SOURCES}" "${TEST_SECOND}")
+  millrace_check(program.${name} ${label} ${TEST_COST} BUILDS ${target} COMMAND $<TARGET_FILE:${target}> --gtest_brief=1)
+  if(MILLRACE_SANITIZER STREQUAL TEST_SANITIZER)
+    set_property(TEST program.${name} APPEND PROPERTY LABELS sanitized)
   endif()
 endfunction()

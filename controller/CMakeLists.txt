@@ -32,27 +32,27 @@ add_subdirectory(testing)
 millrace_test(controller_rules SOURCES cluster/load_balancer_test.cc cluster/placement_test.cc
     retention/topic_rules_test.cc stream/companions_test.cc stream/cut_test.cc stream/retention_rules_test.cc
     stream/stream_rules_test.cc scaling/load_history_test.cc scaling/planner_test.cc scaling/stream_load_test.cc
-    time/watermark_test.cc USES controller sim)
-millrace_test(controller_store SOURCES store/stream_store_test.cc USES controller metadata_testing sim LABELS sim)
+    time/watermark_test.cc USES controller sim SMOKE)
+millrace_test(controller_store SOURCES store/stream_store_test.cc USES controller metadata_testing sim)
 millrace_test(controller_workflow SOURCES workflow/crash_walk_test.cc workflow/history_test.cc
     workflow/leftovers_test.cc workflow/slow_controller_test.cc workflow/workflow_test.cc
-  USES controller controller_testing metadata_testing sim LABELS sim)
+  USES controller controller_testing metadata_testing sim)
 millrace_test(controller_retention SOURCES retention/age_clock_test.cc retention/bounds_test.cc
     retention/idle_test.cc retention/retention_test.cc retention/subscribers_test.cc
-  USES controller controller_testing metadata_testing sim LABELS sim)
+  USES controller controller_testing metadata_testing sim)
 millrace_test(controller_service SOURCES service/config_test.cc service/conversations_test.cc service/cuts_test.cc service/hostile_metadata_test.cc
     service/marks_test.cc service/reader_groups_test.cc service/service_test.cc service/writers_test.cc
-  USES controller controller_testing metadata_testing sim LABELS sim)
+  USES controller controller_testing metadata_testing sim SMOKE)
 millrace_test(controller_topics SOURCES service/growth_test.cc service/partitions_test.cc service/topic_faults_test.cc
     service/topic_limits_test.cc
     service/topics_test.cc
-  USES controller controller_testing metadata_testing sim LABELS sim)
-millrace_test(controller_tables SOURCES tables/tables_test.cc USES controller controller_testing metadata_testing sim LABELS sim)
-millrace_test(controller_segments SOURCES segments/wire_segments_test.cc USES controller sim LABELS sim)
+  USES controller controller_testing metadata_testing sim)
+millrace_test(controller_tables SOURCES tables/tables_test.cc USES controller controller_testing metadata_testing sim)
+millrace_test(controller_segments SOURCES segments/wire_segments_test.cc USES controller sim)
 millrace_test(controller_server SOURCES server/controller_test.cc
   USES controller metadata_embedded keyvalue_rocksdb rpc_grpc runtime_asio)
 millrace_test(controller_transactions SOURCES transactions/book_test.cc USES controller)
 add_subdirectory(backup)
 millrace_test(controller_backup SOURCES backup/reconcile_test.cc
-  USES backup controller controller_testing metadata_testing sim LABELS sim)
+  USES backup controller controller_testing metadata_testing sim)
 add_subdirectory(access)

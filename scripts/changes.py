@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What tidy.py and sanitize.py share: the changed lines of C++, and commands that end at a deadline."""
+"""For tidy.py: the changed lines of C++, and commands that end at a deadline."""
 
 import argparse
 import math

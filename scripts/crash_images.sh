@@ -8,7 +8,7 @@
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-count=${1:-100000}
+count=${1:-$((100000 * ${TEST_SCALE:-1}))}
 first=${2:-0}
 [[ $count =~ ^[0-9]+$ && $first =~ ^[0-9]+$ ]] || die "crash_images.sh: say how many images, such as: scripts/crash_images.sh 100000"
 "$root/scripts/build.sh" release millrace_crash_images

@@ -1,14 +1,11 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# one_test.sh NAME COMMAND...: ctest runs each test through this, because it can neither count processor time nor stop
-# starting tests without ending those that run. scripts/test.sh sets the variables:
-#   TEST_COSTS     a file that gets a line with the test's processor seconds, its seconds and its name
-#   TEST_BEGIN_BY  from this second of the epoch on, the test is skipped and gets no line
+# one_test.sh NAME COMMAND...: ctest runs each check through this, because it cannot count processor time.
+# If TEST_COSTS names a file, that gets a line with the check's processor seconds, its seconds and its name.
 name=$1 costs=${TEST_COSTS:-}
 shift
-[[ -z ${TEST_BEGIN_BY:-} ]] || ((EPOCHSECONDS < TEST_BEGIN_BY)) || exit 99
-unset TEST_COSTS TEST_BEGIN_BY
+unset TEST_COSTS
 [[ -n $costs ]] || exec "$@"
 
 "$@"

@@ -24,6 +24,18 @@ need_debian() {
   docker run --rm -it -v $(printf %q "$root"):/millrace -w /millrace debian:12 $FIRST_SCRIPT"
 }
 
+# need NAME VERSION PROGRAM [ARGUMENT]: the first version that `PROGRAM --version` prints must be at least VERSION.
+need() {
+    local found problem="$3 is not in PATH, or does not start"
+    found=$("$3" "${4:---version}" 2>/dev/null | grep -oP '(^v| go| )\K[0-9]+(\.[0-9]+)*' | sed -n 1p) || found=
+    if [[ -n $found ]]; then
+        ! printf '%s\n' "$2" "$found" | sort --version-sort --check=quiet || return 0
+        problem="$(command -v "$3") is version $found"
+    fi
+    die "These tests need $1 $2 or later, but $problem.
+Install it and put it first in PATH, or use the development container in .devcontainer."
+}
+
 installed() { [[ $(dpkg-query -W -f='${db:Status-Status}' "$1" 2>/dev/null) == installed ]]; }
 # known ONE|OTHER: prints the first that the archive has; the first when it has none, so that apt-get names it.
 known() {

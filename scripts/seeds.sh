@@ -30,7 +30,8 @@
 #   mirror          two mirrors of a stream that scales, rolls and is truncated, under kills
 #   tls             damaged TLS handshakes at a listener
 #   ledger          the model of the ledger client, for a thousand times COUNT; the log lists the planted mistakes that it noticed
-# The seeds run on all cores. A failure prints the command that replays its seed. MILLRACE_FIRST_SEED=n begins elsewhere.
+# The seeds run on all cores. A failure prints the command that replays its seed. MILLRACE_FIRST_SEED=n begins elsewhere,
+# and so does MILLRACE_FIRST_SEED=random. TEST_SCALE multiplies COUNT.
 # A batch of up to 250 seeds fails if it takes over five minutes plus 20 s for each seed.
 # At the end: what it took in core-hours, and which unlikely places were reached (probes.py). --list prints the workloads.
 set -euo pipefail
@@ -41,6 +42,8 @@ workloads=(log container owners ledgers bookies own-bookie endtoend cluster kafk
 count=${1:-2000}
 [[ $count =~ ^[1-9][0-9]*$ ]] || die "seeds.sh: '$count' is not a number of seeds."
 shift || true
+count=$((count * ${TEST_SCALE:-1}))
+[[ ${MILLRACE_FIRST_SEED:-} != random ]] || MILLRACE_FIRST_SEED=$((SRANDOM / 4))
 declare -A known=([log]=segmentstore/log/millrace_log_sim_test
     [container]=segmentstore/container/millrace_container_sim_test
     [owners]=segmentstore/container/millrace_container_owners_test
@@ -69,8 +72,7 @@ declare -A known=([log]=segmentstore/log/millrace_log_sim_test
     [tls]=common/tls/millrace_tls_test
     [cluster]=tests/endtoend/sim/millrace_sim_nodes_test
     [endtoend]=tests/endtoend/sim/millrace_sim_endtoend_test [ledger]=tests/model/ledger/millrace_ledger_model)
-# Earlier versions had a workload of this name for every fault of the simulator. The cluster meets them now.
-wanted=("${@/#echo/cluster}")
+wanted=("$@")
 ((${#wanted[@]} > 0)) || wanted=("${workloads[@]}")
 programs=()
 for name in "${wanted[@]}"; do
@@ -87,12 +89,12 @@ run_seeds() {
         nice "$root/build/release/$1" $((1000 * count)) "${MILLRACE_FIRST_SEED:-1}" &&
             nice "$root/build/release/$1" $((1000 * count)) "${MILLRACE_FIRST_SEED:-1}" first-cluster &&
             nice "$root/build/release/$1" $((100 * count)) "${MILLRACE_FIRST_SEED:-1}" mixed-bookies || return
-        # The rarest mistakes need luck. One that stays "clean" in the log for many nights is a gap in the model.
+        # The rarest mistakes need luck. One that stays "clean" in the log for many runs is a gap in the model.
         nice "$root/build/release/$1" $((100 * count)) "${MILLRACE_FIRST_SEED:-1}" mistakes || true
     else
         # Batches keep all cores busy, and a seed that aborts takes only the rest of its batch along.
         local first=${MILLRACE_FIRST_SEED:-1} batch=$((count < 1000 ? (count + 3) / 4 : 250)) offset
-        # A seed that hangs would block the whole night. SIGABRT makes it print its replay command.
+        # A seed that hangs would block all later checks. SIGABRT makes it print its replay command.
         local seconds=$((300 + 20 * batch))
         # shellcheck disable=SC2016 # the inner shell expands $0 and $1
         for ((offset = 0; offset < count; offset += batch)); do

@@ -9,5 +9,4 @@ millrace_library(mirror
 add_subdirectory(kafka)
 add_subdirectory(registry)
 millrace_test(mirror SOURCES mirror_test.cc seeds_test.cc
-  USES mirror sim_cluster sim telemetry LABELS sim SANITIZER none
-  SECOND *Mutants.* SimMirrorRun.* Mirror.NeverEndsInsideAnEvent Mirror.TwoInstancesCopyEachLargeEventOnce)
+  USES mirror sim_cluster sim telemetry SANITIZER none COST 40)

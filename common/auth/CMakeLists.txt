@@ -6,4 +6,4 @@ millrace_library(auth
     password.cc password_checker.cc roles.cc rules.cc scram.cc tokens.cc users.cc
   USES telemetry model runtime base
   LIBRARIES OpenSSL::Crypto nlohmann_json::nlohmann_json)
-millrace_test(auth SOURCES authenticator_test.cc formats_test.cc USES auth telemetry sim)
+millrace_test(auth SOURCES authenticator_test.cc formats_test.cc USES auth telemetry sim SMOKE)

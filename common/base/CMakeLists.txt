@@ -7,4 +7,4 @@ millrace_library(base NO_PCH
 millrace_test(base
   SOURCES base_test.cc buffer_pool_test.cc crc32c_test.cc encodings_test.cc error_reasons_test.cc fifo_test.cc
     recent_test.cc text_file_test.cc text_test.cc
-  USES base)
+  USES base SMOKE)

@@ -6,4 +6,4 @@ millrace_library(config
   USES runtime base)
 millrace_test(config
   SOURCES config_file_test.cc settings_test.cc units_test.cc
-  USES config)
+  USES config SMOKE)

@@ -6,4 +6,4 @@ millrace_library(http
   USES base runtime telemetry
   LIBRARIES nlohmann_json::nlohmann_json ZLIB::ZLIB ${MILLRACE_ZSTD})
 millrace_test(http SOURCES content_coding_test.cc health_test.cc http_server_test.cc
-  USES http runtime runtime_asio telemetry SANITIZER thread)
+  USES http runtime runtime_asio telemetry SANITIZER thread SMOKE)

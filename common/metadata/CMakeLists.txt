@@ -7,4 +7,4 @@ millrace_library(metadata
 add_subdirectory(testing)
 add_subdirectory(embedded)
 add_subdirectory(zookeeper)
-millrace_test(metadata SOURCES metadata_test.cc sessions_test.cc USES metadata_testing metadata sim LABELS conformance)
+millrace_test(metadata SOURCES metadata_test.cc sessions_test.cc USES metadata_testing metadata sim)

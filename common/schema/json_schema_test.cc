@@ -3,13 +3,13 @@
 // tests/system/schemas/tools_test.py compares the validation with the library jsonschema.
 #include <algorithm>
 #include <array>
-#include <cstdlib>
 #include <map>
 #include <random>
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "common/base/testing/scale.h"
 #include "common/base/text.h"
 #include "common/schema/json_documents.h"
 #include "common/schema/test_trial.h"
@@ -261,8 +261,7 @@ TEST(JsonSchemaRules, NeverPassAChangeThatAValueRefutes) {
     std::vector<Json> values;
     for (Maker maker{std::mt19937{1}}; values.size() < 150;)
         values.push_back(Json::parse(json(maker.value(2))).value());
-    const char* const tier = std::getenv("TEST_TIER");
-    const unsigned seeds = tier != nullptr && std::string_view{tier} == "night" ? 30'000 : 600;
+    const unsigned seeds = at_scale(600U);
     unsigned passed = 0;
     for (unsigned seed = 0; seed < seeds; ++seed) {
         std::mt19937 noise{~seed};

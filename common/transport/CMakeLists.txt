@@ -6,5 +6,4 @@ millrace_library(transport
   USES wire runtime compression base)
 millrace_test(transport SOURCES connection_test.cc hello_test.cc requests_test.cc socket_test.cc
   USES transport wire_testing runtime_asio SANITIZER thread)
-millrace_test(transport_sim SOURCES compressed_blocks_test.cc hostile_sim_test.cc USES transport sim LABELS sim
-  SECOND *.HalfReceivedFramesOfThousands*)
+millrace_test(transport_sim SOURCES compressed_blocks_test.cc hostile_sim_test.cc USES transport sim)

@@ -12,9 +12,6 @@ millrace_library(kafka_groups
 millrace_test(kafka_groups
   SOURCES group_sim_test.cc group_test.cc server_assignment_sim_test.cc server_assignment_test.cc
     transaction_sim_test.cc transaction_test.cc
-  USES kafka_groups sim LABELS sim
-  SECOND KafkaTransactionMutants.* KafkaTransactionSteps.*)
-millrace_test(kafka_window SOURCES window_sim_test.cc USES kafka_groups sim LABELS sim
-  SECOND ManyFailingRecords.PassThrough*)
-millrace_test(coordinator SOURCES coordinator_test.cc USES kafka_groups sim LABELS sim
-  SECOND CoordinatorTest.KeepsEveryCommit* CoordinatorTest.OneScope*)
+  USES kafka_groups sim)
+millrace_test(kafka_window SOURCES window_sim_test.cc USES kafka_groups sim COST 20)
+millrace_test(coordinator SOURCES coordinator_test.cc USES kafka_groups sim)

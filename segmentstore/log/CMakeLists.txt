@@ -7,9 +7,9 @@ millrace_library(log
     journal/rotation.cc journal/salvage.cc journal/single_log.cc
   USES runtime model telemetry base)
 millrace_test(log SOURCES journal/format_test.cc journal/journal_test.cc journal/entry_reader_test.cc
-  journal/sync_interval_test.cc journal/fill_pace_test.cc USES log sim)
-millrace_test(log_sim SOURCES journal/journal_sim_test.cc journal/testing/journal_workload.cc USES log sim LABELS sim SANITIZER none OPTIMIZED)
-millrace_test(log_disk SOURCES journal/journal_disk_test.cc USES log runtime_asio LABELS conformance)
+  journal/sync_interval_test.cc journal/fill_pace_test.cc USES log sim SMOKE)
+millrace_test(log_sim SOURCES journal/journal_sim_test.cc journal/testing/journal_workload.cc USES log sim SANITIZER none OPTIMIZED COST 20)
+millrace_test(log_disk SOURCES journal/journal_disk_test.cc USES log runtime_asio)
 add_subdirectory(bookie_protocol)
 add_subdirectory(ledger)
 add_subdirectory(bookie)

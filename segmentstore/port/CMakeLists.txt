@@ -12,5 +12,5 @@ millrace_test(segmentstore
     session_recall_test.cc session_test.cc session_throttle_test.cc store_test.cc takeover_test.cc
   USES port log_testing storage_testing runtime_asio sim)
 millrace_test(tenants SOURCES first_uses_test.cc limits_test.cc shards_test.cc tokens_test.cc two_ports_test.cc
-  USES port keyvalue_testing sim LABELS sim)
+  USES port keyvalue_testing sim)
 millrace_test(topic_sessions SOURCES session_topics_test.cc USES port sim)

@@ -8,4 +8,4 @@ millrace_library(store
     segment_store_watch.cc server_metrics.cc shard.cc store_format.cc stored_meter.cc throttle.cc
   USES cluster tables topics container storage_history storage_open storage log limits load runtime transport telemetry model base)
 millrace_test(loops SOURCES loops_test.cc USES store tls runtime_asio SANITIZER thread)
-millrace_test(store_sharing SOURCES sharing_test.cc USES store sim LABELS sim)
+millrace_test(store_sharing SOURCES sharing_test.cc USES store sim)

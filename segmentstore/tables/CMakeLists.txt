@@ -6,4 +6,4 @@ millrace_library(tables
     tables.cc
   USES container state log keyvalue wire telemetry model runtime base)
 millrace_test(table_segments SOURCES formats_test.cc tables_sim_test.cc
-  USES tables keyvalue_testing log_testing storage_testing sim LABELS sim)
+  USES tables keyvalue_testing log_testing storage_testing sim)

@@ -7,4 +7,4 @@ millrace_library(tiering
     object_writer.cc past_reader.cc scrubber.cc scrubber_suspects.cc shelf_loader.cc shelf_reader.cc snapshot_encoder.cc
     snapshots.cc source_reader.cc steps.cc storage_check.cc window_writer.cc windows.cc
   USES base compression log model runtime state storage telemetry)
-millrace_test(tiering SOURCES object_test.cc pace_test.cc USES tiering storage sim)
+millrace_test(tiering SOURCES object_test.cc pace_test.cc USES tiering storage sim SMOKE)

@@ -7,7 +7,7 @@ millrace_library(topics
     places.cc record_places.cc record_replies.cc records.cc replaced_records.cc resumption.cc stored_frames.cc transactions.cc
   USES container tiering state log kafka_batch telemetry wire model runtime base)
 millrace_test(topics SOURCES cleaner_test.cc partition_model_test.cc reads_test.cc record_reads_test.cc
-  USES topics sim LABELS sim)
-millrace_test(replays SOURCES replay_test.cc USES topics sim LABELS sim SANITIZER none OPTIMIZED)
-millrace_test(damage SOURCES damage_test.cc USES topics sim LABELS sim)
-millrace_test(elastic_topics SOURCES elastic_model_test.cc elastic_test.cc tombstones_test.cc USES topics sim LABELS sim)
+  USES topics sim SMOKE)
+millrace_test(replays SOURCES replay_test.cc USES topics sim SANITIZER none OPTIMIZED)
+millrace_test(damage SOURCES damage_test.cc USES topics sim)
+millrace_test(elastic_topics SOURCES elastic_model_test.cc elastic_test.cc tombstones_test.cc USES topics sim)

@@ -7,4 +7,4 @@ millrace_library(events
   USES auth base client frontend model runtime schema wire
   LIBRARIES ZLIB::ZLIB ${MILLRACE_ZSTD})
 millrace_test(events SOURCES line_scanner_test.cc parsers_test.cc record_json_test.cc shares_test.cc
-  USES base client events model runtime schema)
+  USES base client events model runtime schema SMOKE)

@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Compares the scanner with the general parser. MILLRACE_SEEDS sets the number of rounds.
+// Compares the scanner with the general parser.
 #include "server/events/line_scanner.h"
-
-#include <cstdlib>
 
 #include <gtest/gtest.h>
 
 #include "common/base/lines.h"
+#include "common/base/testing/scale.h"
 #include "common/model/routing_hash.h"
 #include "common/runtime/random.h"
 #include "common/wire/event.h"
@@ -107,8 +106,7 @@ struct LineMaker {
 };
 
 TEST(LineScanner, AgreesWithTheGeneralParserOnEachLineThatItTakes) {
-    const char* const given = std::getenv("MILLRACE_SEEDS");
-    const std::uint64_t seeds = parse_number<std::uint64_t>(given != nullptr ? given : "").value_or(20'000);
+    const std::uint64_t seeds = at_scale(20'000U);
     LineScanner scanner;
     std::uint64_t taken = 0;
     for (std::uint64_t seed = 1; seed <= seeds; ++seed) {

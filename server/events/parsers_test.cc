@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Examples and seeded fuzzers for the texts that HTTP clients send and get. MILLRACE_SEEDS sets the number of rounds.
-#include <cstdlib>
+// Examples and seeded fuzzers for the texts that HTTP clients send and get.
 
 #include <gtest/gtest.h>
 #include <zlib.h>
@@ -10,6 +9,7 @@
 #include "common/base/base64.h"
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
+#include "common/base/testing/scale.h"
 #include "common/base/text.h"
 #include "common/model/routing_hash.h"
 #include "common/runtime/random.h"
@@ -27,9 +27,8 @@ const StreamName kOrders{"shop", "orders"};
 
 template <class Round>
 void for_each_seed(Round round) {
-    const char* const given = std::getenv("MILLRACE_SEEDS");
-    const std::uint64_t seeds = parse_number<std::uint64_t>(given != nullptr ? given : "").value_or(5000);
-    for (std::uint64_t seed = 1; seed <= seeds && !testing::Test::HasFailure(); ++seed) {
+    const std::uint64_t seeds = at_scale(5000U);
+    for (std::uint64_t seed = 1; seed <= seeds && !::testing::Test::HasFailure(); ++seed) {
         SCOPED_TRACE("seed " + std::to_string(seed));
         SeededRandom random{seed};
         round(random);

@@ -12,7 +12,6 @@ millrace_library(kafka_port
 add_subdirectory(testing)
 millrace_test(kafka_port SOURCES access_test.cc admin_test.cc faults_test.cc groups_test.cc produce_test.cc records_test.cc session_test.cc
     callers_test.cc group_heartbeats_test.cc share_test.cc transactions_test.cc
-  USES kafka_port_testing LABELS sim SECOND *KafkaTransactions.ACrash* *KafkaTransactions.ManyPartitions*
-    *KafkaGroups.AListThatExceeds*)
-millrace_test(kafka_estate SOURCES estate_test.cc USES kafka_port_testing LABELS sim)
-millrace_test(mixed_features SOURCES deletions_test.cc mixed_features_test.cc USES kafka_port_testing LABELS sim)
+  USES kafka_port_testing)
+millrace_test(kafka_estate SOURCES estate_test.cc USES kafka_port_testing)
+millrace_test(mixed_features SOURCES deletions_test.cc mixed_features_test.cc USES kafka_port_testing)

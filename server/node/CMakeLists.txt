@@ -8,4 +8,4 @@ millrace_library(node
     node_rpc.cc peer_watch.cc raise_level.cc transaction_hold.cc
   USES base bookie bookie_protocol cluster cluster_store controller http ledger limits load metadata model proto rpc runtime storage_history storage_open telemetry)
 millrace_test(node SOURCES disk_guard_test.cc headroom_test.cc join_test.cc raise_level_test.cc survey_pace_test.cc
-  USES cluster ledger metadata_testing node sim LABELS sim)
+  USES cluster ledger metadata_testing node sim)

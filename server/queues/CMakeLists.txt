@@ -8,4 +8,4 @@ millrace_library(queue_service
   USES base client group_service kafka kafka_batch kafka_groups limits model proto runtime telemetry topic_service
     topics wire
   UNOPTIMIZED queue_status)
-millrace_test(kafka_queues SOURCES queue_accounts_test.cc growth_order_test.cc queue_calls_test.cc queues_test.cc USES kafka_port_testing LABELS sim)
+millrace_test(kafka_queues SOURCES queue_accounts_test.cc growth_order_test.cc queue_calls_test.cc queues_test.cc USES kafka_port_testing SMOKE)

@@ -10,8 +10,7 @@ millrace_library(recovery
   USES node backup controller cluster inspect store tables container kafka_groups state tiering storage_open
     storage ledger metadata_embedded metadata keyvalue proto rpc controller_store telemetry model runtime base
     bookie log wire)
-millrace_test(recovery SOURCES recovery_test.cc USES recovery node tables tiering metadata_testing sim LABELS sim)
+millrace_test(recovery SOURCES recovery_test.cc USES recovery node tables tiering metadata_testing sim)
 millrace_test(old_log SOURCES old_log_test.cc old_log_sim_test.cc topic_recovery_test.cc transaction_ends_test.cc
-  USES recovery node bookie kafka_groups ledger ledger_testing metadata_testing tiering topics wire sim
-  LABELS sim)
+  USES recovery node bookie kafka_groups ledger ledger_testing metadata_testing tiering topics wire sim)
 millrace_test(export_container SOURCES export_test.cc USES recovery inspect store log storage_testing sim)

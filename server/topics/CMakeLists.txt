@@ -6,4 +6,4 @@ millrace_library(topic_service
   USES auth base client container frontend kafka kafka_batch kafka_groups model proto rpc runtime store telemetry
     topics wire
   LIBRARIES ${MILLRACE_RE2})
-millrace_test(kafka_preludes SOURCES pieces_test.cc preludes_test.cc USES kafka_port_testing LABELS sim)
+millrace_test(kafka_preludes SOURCES pieces_test.cc preludes_test.cc USES kafka_port_testing)

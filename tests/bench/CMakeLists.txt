@@ -14,8 +14,6 @@ function(millrace_bench name)
   endforeach()
   target_link_libraries(${target} PRIVATE ${BENCH_LIBRARIES})
   millrace_compile(${target} speed)
-  # No test runs them, but the night compiles them.
-  add_dependencies(millrace_tests ${target})
 endfunction()
 
 millrace_bench(transaction SOURCES transaction_bench.cc USES client rpc_grpc rpc runtime_asio runtime base)
@@ -29,5 +27,5 @@ if(NOT MILLRACE_SANITIZER)
 endif()
 
 # These tests check how reports are made from figures. No test checks the figures themselves.
-add_test(NAME bench.report COMMAND ${MILLRACE_TEST_PYTHON} -B -m unittest report_test report_publish_test)
-set_tests_properties(bench.report PROPERTIES LABELS unit WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})
+millrace_check(bench.report always 6 NEEDS peers
+  COMMAND ${MILLRACE_TEST_PYTHON} -B -m unittest discover --start-directory tests/bench --pattern *_test.py)

@@ -7,4 +7,4 @@ millrace_library(crash
   USES log sim runtime model base)
 add_executable(millrace_crash_images crash_images.cc)
 target_link_libraries(millrace_crash_images PRIVATE millrace_flags millrace_crash)
-millrace_test(crash SOURCES crash_images_test.cc disk_trace_test.cc USES crash log sim LABELS sim second SANITIZER none)
+millrace_test(crash SOURCES crash_images_test.cc disk_trace_test.cc USES crash log sim SANITIZER none COST 30)

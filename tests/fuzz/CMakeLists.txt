@@ -7,21 +7,20 @@ option(MILLRACE_FUZZ "build the libFuzzer programs" OFF)
 
 millrace_library(seeds SOURCES disk_seeds.cc wire_seeds.cc
   USES backup controller proto storage_history store container tiering storage log metadata_embedded wire_testing wire bookie_protocol ledger)
-millrace_test(wire_fuzz SOURCES bookkeeper_entries.cc corpus_test.cc wire_entries.cc USES seeds wire_testing wire bookie bookie_protocol ledger LABELS unit second)
+millrace_test(wire_fuzz SOURCES bookkeeper_entries.cc corpus_test.cc wire_entries.cc USES seeds wire_testing wire bookie bookie_protocol ledger)
 millrace_test(disk_fuzz
   SOURCES disk_corpus_test.cc allocation_bound.cc container_entries.cc controller_entries.cc described_journal.cc journal_directory_entry.cc
     journal_record_entries.cc marks_entries.cc metadata_entries.cc object_entries.cc snapshot_entries.cc metadata_copy_entry.cc
-  USES seeds storage_history backup controller inspect store container tiering storage log metadata_embedded metadata_testing keyvalue_testing wire_testing sim
-  LABELS sim second)
-millrace_test(topic_fuzz SOURCES topic_corpus_test.cc topic_entries.cc USES topics state wire wire_testing LABELS unit second)
+  USES seeds storage_history backup controller inspect store container tiering storage log metadata_embedded metadata_testing keyvalue_testing wire_testing sim)
+millrace_test(topic_fuzz SOURCES topic_corpus_test.cc topic_entries.cc USES topics state wire wire_testing)
 target_compile_definitions(millrace_topic_fuzz_test PRIVATE MR_FUZZ_CORPUS="${CMAKE_CURRENT_SOURCE_DIR}/corpus")
 # Each entry speaks the language of its own room.
 set_target_properties(millrace_seeds millrace_disk_fuzz_test PROPERTIES UNITY_BUILD OFF)
-millrace_test(auth_fuzz SOURCES auth_corpus_test.cc auth_entries.cc limits_entries.cc USES limits auth telemetry wire_testing LABELS unit second)
+millrace_test(auth_fuzz SOURCES auth_corpus_test.cc auth_entries.cc limits_entries.cc USES limits auth telemetry wire_testing)
 millrace_test(schema_fuzz SOURCES schema_corpus_test.cc schema_entries.cc USES schema wire_testing
   LIBRARIES nlohmann_json::nlohmann_json)
 millrace_test(kafka_fuzz SOURCES allocation_bound.cc group_entries.cc kafka_corpus_test.cc kafka_entries.cc
-  USES kafka kafka_groups wire LABELS unit second)
+  USES kafka kafka_groups wire)
 foreach(test auth_fuzz kafka_fuzz schema_fuzz wire_fuzz disk_fuzz)
   target_compile_definitions(millrace_${test}_test PRIVATE MR_FUZZ_CORPUS="${CMAKE_CURRENT_SOURCE_DIR}/corpus")
 endforeach()
@@ -29,7 +28,6 @@ endforeach()
 add_executable(millrace_make_corpus make_corpus.cc)
 millrace_compile(millrace_make_corpus tests)
 target_link_libraries(millrace_make_corpus PRIVATE millrace_seeds)
-add_dependencies(millrace_tests millrace_make_corpus)
 
 if(MILLRACE_FUZZ)
   # Everything is instrumented, so that the fuzzer sees which branches of the rooms an input takes.

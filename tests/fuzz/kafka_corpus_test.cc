@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A short fuzz run of the entries for Kafka's protocol. MILLRACE_SEEDS sets the number of rounds.
+// A short fuzz run of the entries for Kafka's protocol.
 #include <algorithm>
-#include <cstdlib>
 #include <type_traits>
 
 #include <gtest/gtest.h>
 
+#include "common/base/testing/scale.h"
 #include "common/kafka/batch_builder.h"
 #include "common/kafka/messages/codec.h"
 #include "common/kafka/messages/messages.h"
@@ -15,11 +15,6 @@
 
 namespace millrace::fuzz {
 namespace {
-
-int kafka_rounds() {
-    const char* const rounds = std::getenv("MILLRACE_SEEDS");
-    return rounds != nullptr ? std::atoi(rounds) : 5;
-}
 
 struct KafkaFiller {
     Dice& dice;
@@ -135,7 +130,7 @@ TEST(KafkaFuzz, TheBoundOnListsAdmitsNamesOfOneLetterInEach) {
 
 TEST(KafkaFuzz, SurvivesEveryMessageAndItsMutations) {
     Dice dice{1};
-    for (int round = 0; round < kafka_rounds(); ++round) {
+    for (int round = 0; round < at_scale(5); ++round) {
 #define MR_FUZZ_VERSIONS(name, key, first, last, flexible)               \
     for (kafka::Version version = (first); version <= (last); ++version) \
         fuzz_call<kafka::name##Request, kafka::name##Response>(version, dice);
@@ -154,7 +149,7 @@ TEST(KafkaFuzz, SurvivesEveryMessageAndItsMutations) {
 
 TEST(KafkaFuzz, SurvivesBatchesAndTheirMutations) {
     Dice dice{2};
-    for (int round = 0; round < 10 * kafka_rounds(); ++round) {
+    for (int round = 0; round < 10 * at_scale(5); ++round) {
         ByteBuffer batch;
         kafka::BatchBuilder builder{batch, {.compression = static_cast<kafka::Compression>(round % 5)}};
         for (std::size_t left = 1 + dice.below(8); left > 0; --left) {
@@ -171,14 +166,14 @@ TEST(KafkaFuzz, SurvivesBatchesAndTheirMutations) {
 }
 
 TEST(KafkaFuzz, SurvivesTheChangesOfGroups) {
-    run_corpus({{"kafka_group_changes", kafka_group_changes}}, 1000 * kafka_rounds());
+    run_corpus({{"kafka_group_changes", kafka_group_changes}}, 1000 * at_scale(5));
 }
 
 TEST(KafkaFuzz, SurvivesTheCorpusAndRandomBytes) {
     const Entries entries{
         {"kafka_batch", kafka_batch}, {"kafka_compressions", kafka_compressions}, {"kafka_messages", kafka_messages}};
-    run_corpus(entries, 40 * kafka_rounds());
-    run_random_bytes(entries, 200 * kafka_rounds());
+    run_corpus(entries, 40 * at_scale(5));
+    run_random_bytes(entries, 200 * at_scale(5));
 }
 
 }  // namespace

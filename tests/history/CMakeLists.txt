@@ -6,9 +6,7 @@ millrace_library(history
   USES base)
 add_executable(millrace_check_history check_main.cc)
 target_link_libraries(millrace_check_history PRIVATE millrace_history)
-add_dependencies(millrace_system_tests millrace_check_history)
-millrace_test(history SOURCES check_test.cc format_test.cc USES history base LABELS unit second)
+millrace_test(history SOURCES check_test.cc format_test.cc USES history base)
 
-add_test(NAME history.command COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/command_test.py
-  $<TARGET_FILE:millrace_check_history> ${CMAKE_SOURCE_DIR}/docs/formats/history.md)
-set_tests_properties(history.command PROPERTIES LABELS unit TIMEOUT 60)
+millrace_check(history.command always 1 BUILDS millrace_check_history
+  COMMAND python3 -B tests/history/command_test.py $<TARGET_FILE:millrace_check_history> docs/formats/history.md)

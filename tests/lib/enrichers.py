@@ -15,7 +15,7 @@ import threading
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from lib import ROOT, tiers
+from lib import ROOT, SCALE
 from lib.harness import PATIENCE_S, SystemTest, run, spawn, succeed, wait_for
 from lib.nodes import NUMBERS, needs_zookeeper
 
@@ -161,12 +161,11 @@ class EnricherCases:
         server.thaw()
         pipeline.finish()
 
-    @tiers.night
     @needs_zookeeper
     def test_on_a_cluster(self) -> None:
         nodes = self.cluster().start()
         pipeline = self.pipeline(nodes.controllers)
-        for turn in range(int(os.environ.get("ROUNDS", "24"))):
+        for turn in range(24 * SCALE):
             number = random.choice(NUMBERS)
             if turn % 2 == 0:
                 nodes.kill(number)

@@ -6,7 +6,7 @@ import re
 import shutil
 import tempfile
 
-from lib import flink, tiers
+from lib import flink
 from lib.flink import Flink, Lines
 from lib.harness import Server, SystemTest, reserve_port
 
@@ -42,7 +42,6 @@ def with_clause(options):
     return ", ".join(f"'{name}' = '{value}'" for name, value in options.items())
 
 
-@tiers.second
 class FlinkCase(SystemTest):
     @classmethod
     def setUpClass(cls):

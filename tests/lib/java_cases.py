@@ -5,17 +5,17 @@ import os
 import select
 import subprocess
 
-from lib import ROOT, maven
+from lib import ROOT, SCALE, maven
 from lib.crashes import serve_crashes
 from lib.harness import MILLRACE, SystemTest
 from lib.history import judge
 
 PROJECT = ROOT / "tests/system/clients/java"
-BUILD = os.environ.get("JAVA_CASES_BUILD", os.path.join(ROOT, "build", "java"))
+BUILD = os.path.join(ROOT, "build", "java")
 FORMAT_PEER = os.environ.get(
     "FORMAT_PEER", os.path.join(os.path.dirname(MILLRACE), "..", "tests", "system", "millrace_format_peer")
 )
-EVENTS = int(os.environ.get("JAVA_CASES_EVENTS", "5000"))
+EVENTS = 5000 * SCALE
 CASE_S = 600
 
 

@@ -13,12 +13,13 @@ import time
 from confluent_kafka import IsolationLevel, KafkaException, TopicPartition
 from confluent_kafka.admin import OffsetSpec
 
+from lib import SCALE
 from lib.harness import MILLRACE, PATIENCE_S
 from lib.kafka import NO_DELAY
 from lib.kafka_programs import ACCOUNTS, PARTITIONS, ProgramCase, order
 from lib.nodes import NUMBERS
 
-ROUNDS = int(os.environ.get("STORM_ROUNDS", 3))
+ROUNDS = 3 * SCALE
 # With these settings, Java's clients notice a frozen node or member sooner.
 IMPATIENT = {"request.timeout.ms": 5000, "session.timeout.ms": 6000, "heartbeat.interval.ms": 1000}
 

@@ -10,6 +10,7 @@ import tempfile
 import traceback
 from contextlib import closing
 
+from lib import SCALE
 from lib.harness import MILLRACE
 
 
@@ -54,12 +55,12 @@ class LoadUnderKills:
 
 
 def kill_loop(name, new_fault, new_load, rounds=3):
-    """Runs `rounds` rounds, or as many as the program's argument says. Returns the program's exit code.
+    """Runs `rounds` times SCALE rounds, or as many as the program's argument says. Returns the exit code.
 
     new_fault(directory, chance) returns a fault, which owns the servers. new_load(address, directory, chance) returns
     a running load.
     """
-    rounds = int(sys.argv[1]) if len(sys.argv) > 1 else rounds
+    rounds = int(sys.argv[1]) if len(sys.argv) > 1 else rounds * SCALE
 
     def work(directory, chance):
         with (

@@ -10,7 +10,7 @@ import tarfile
 import tempfile
 from unittest import mock
 
-from lib import ROOT, tiers
+from lib import ROOT
 from lib.storage_servers import BUCKET, KEYS, S3Server, isolate_from_aws
 
 RELEASES = sorted(glob.glob(os.path.join(ROOT, "tests", "released", "*", "")))
@@ -38,13 +38,6 @@ def files_of_releases(pattern):
     found = [path for release in RELEASES for path in sorted(glob.glob(release + pattern))]
     assert found, pattern
     return found
-
-
-def of_this_tier(paths: list[str]) -> list[str]:
-    """The first tier takes the files of the first and the last release, and the second tier takes the others."""
-    if tiers.TIER not in ("first", "second"):
-        return paths
-    return [path for path in paths if path.startswith((FIRST_RELEASE, LAST_RELEASE)) == (tiers.TIER == "first")]
 
 
 def unpack(archive, parent):

@@ -1,8 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Checks how scripts/tidy.py and scripts/sanitize.py find what has changed, and what they must check for it."""
+"""Checks how scripts/tidy.py finds what has changed, and what it must check for it."""
 
-import json
 import math
 import os
 import pathlib
@@ -14,7 +13,6 @@ import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "scripts"))
 import changes
-import sanitize
 import tidy
 
 BODY = "".join(f"int function_{number}();\n" for number in range(20))
@@ -71,24 +69,6 @@ class Selection(unittest.TestCase):
         chosen = tidy.choose(batches, {"b.cc", "a.h", "c.h", "unused.h"})
         self.assertEqual({one.file: names for one, names in chosen.items()}, {"b.cc": {"b.cc", "a.h"}, "c.cc": {"c.h"}})
         self.assertEqual(tidy.ranges([1, 2, 3, 7]), [[1, 3], [7, 7]])
-
-    def test_the_sanitizers_take_the_nearest_tests(self):
-        rows = [
-            ("library", "a", "top/a", "a.cc;deep/d.cc", ""),
-            ("test", "first", "top/a", "first_test.cc", "a"),
-            ("test", "second", "top/a", "second_test.cc", "a;b"),
-            ("library", "b", "top/b", "b.cc", ""),
-        ]
-        keys = ("kind", "name", "folder", "sources", "uses", "sanitizer")
-        text = "\n".join(json.dumps(dict(zip(keys, (*row, "address"), strict=True))) for row in rows)
-
-        def selected(changed):
-            return [test.name for test in sanitize.select(changed, sanitize.parse_targets(text))]
-
-        self.assertEqual(selected({"top/a/first_test.cc": [1]}), ["first"])
-        self.assertEqual(selected({"top/b/b.h": []}), ["second"])
-        self.assertEqual(selected({"top/a/deep/d.cc": [1], "top/b/b.cc": [1]}), ["second", "first"])
-        self.assertEqual(selected({"elsewhere/e.cc": [1]}), [])
 
 
 if __name__ == "__main__":

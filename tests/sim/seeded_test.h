@@ -6,9 +6,9 @@
 //     TEST_P(LogCrash, KeepsWhatItAcknowledged) { sim::World world{seed()}; ... }
 //     INSTANTIATE_TEST_SUITE_P(Seeds, LogCrash, sim::seeds(), sim::seed_name);
 //
-// MILLRACE_SEEDS sets the number of seeds, and MILLRACE_FIRST_SEED the first seed (default 1). MILLRACE_SEED=n replays
-// one seed; a failure prints that command. A log line of level error fails the test unless expect_error_lines() named
-// it.
+// TEST_SCALE multiplies the number of seeds. scripts/seeds.sh chooses a range with MILLRACE_FIRST_SEED and
+// MILLRACE_SEEDS. MILLRACE_SEED=n replays one seed; a failure prints that command. A log line of level error fails the
+// test unless expect_error_lines() named it.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -24,6 +24,7 @@
 #include <string>
 #include <vector>
 
+#include "common/base/testing/scale.h"
 #include "common/sim/probes.h"
 
 namespace millrace::sim {
@@ -38,7 +39,7 @@ inline auto seeds(std::uint64_t default_count = 20) {
     if (std::getenv("MILLRACE_SEED") != nullptr) {
         chosen.push_back(number_from_environment("MILLRACE_SEED", 1));
     } else {
-        const std::uint64_t count = number_from_environment("MILLRACE_SEEDS", default_count);
+        const std::uint64_t count = number_from_environment("MILLRACE_SEEDS", at_scale(default_count));
         const std::uint64_t first = number_from_environment("MILLRACE_FIRST_SEED", 1);
         for (std::uint64_t i = 0; i < count; ++i) chosen.push_back(first + i);
     }

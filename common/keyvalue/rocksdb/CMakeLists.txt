@@ -10,5 +10,4 @@ target_link_libraries(millrace_keyvalue_rocksdb PRIVATE RocksDB::rocksdb-shared)
 millrace_test(keyvalue_rocksdb NO_PCH
   SOURCES rocksdb_engine_test.cc testing/fault_file_system.cc
   USES keyvalue_rocksdb keyvalue_testing runtime_asio
-  LIBRARIES RocksDB::rocksdb-shared
-  LABELS conformance SECOND *RandomHistories* *AfterACrash)
+  LIBRARIES RocksDB::rocksdb-shared COST 20)

@@ -4,5 +4,4 @@
 millrace_library(metadata_embedded SOURCES embedded_metadata_store.cc rows.cc USES metadata keyvalue telemetry runtime base)
 millrace_test(metadata_embedded
   SOURCES embedded_metadata_store_test.cc rows_test.cc
-  USES metadata_embedded metadata_testing keyvalue_testing keyvalue_rocksdb sim
-  LABELS conformance)
+  USES metadata_embedded metadata_testing keyvalue_testing keyvalue_rocksdb sim)

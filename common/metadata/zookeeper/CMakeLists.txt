@@ -8,5 +8,4 @@ millrace_library(metadata_zookeeper
   LIBRARIES zookeeper::zookeeper_mt)
 millrace_test(metadata_zookeeper
   SOURCES zookeeper_metadata_store_test.cc
-  USES metadata_zookeeper metadata_testing sim runtime_asio
-  LABELS conformance second)
+  USES metadata_zookeeper metadata_testing sim runtime_asio COST 40)

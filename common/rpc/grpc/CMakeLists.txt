@@ -10,4 +10,4 @@ millrace_library(rpc_grpc NO_PCH
 target_link_libraries(millrace_rpc_grpc PRIVATE gRPC::grpc++)
 millrace_test(rpc_grpc
   SOURCES connect_failure_test.cc grpc_rpc_test.cc route_test.cc grpc_tls_test.cc callers_test.cc
-  USES rpc_grpc runtime_asio SANITIZER thread SECOND GrpcTls.AStrangerThat* GrpcTls.TimeEnds*)
+  USES rpc_grpc runtime_asio SANITIZER thread)

@@ -11,17 +11,14 @@ millrace_library(ledger
 millrace_test(ledger
   SOURCES bookies_test.cc ledger_end_test.cc ledger_header_test.cc ledger_logs_test.cc ledger_rules_test.cc
     loop_bookies_test.cc spread_test.cc
-  USES ledger ledger_testing metadata_testing sim
-  LABELS sim)
+  USES ledger ledger_testing metadata_testing sim)
 millrace_test(ledgers_sim
   SOURCES ledgers_sim_test.cc testing/ledgers_workload.cc
   USES ledger ledger_testing metadata_testing sim
-  LABELS sim second
-  SANITIZER none OPTIMIZED)
-millrace_test(ledger_records SOURCES log_records_test.cc USES ledger metadata_testing sim LABELS conformance)
+  SANITIZER none OPTIMIZED COST 30)
+millrace_test(ledger_records SOURCES log_records_test.cc USES ledger metadata_testing sim)
 millrace_test(ledger_records_zookeeper
   SOURCES log_records_zookeeper_test.cc
-  USES ledger metadata_zookeeper sim runtime_asio
-  LABELS conformance second)
+  USES ledger metadata_zookeeper sim runtime_asio)
 
 add_subdirectory(testing)

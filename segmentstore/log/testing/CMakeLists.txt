@@ -2,4 +2,4 @@
 #
 # log_testing: for tests: a hostile log that several owners share.
 millrace_library(log_testing SOURCES shared_log.cc USES log runtime base)
-millrace_test(log_testing SOURCES shared_log_test.cc USES log_testing sim LABELS sim second)
+millrace_test(log_testing SOURCES shared_log_test.cc USES log_testing sim)

@@ -10,25 +10,23 @@ if(NOT MILLRACE_SANITIZER)
   find_library(MILLRACE_JEMALLOC jemalloc REQUIRED)
   target_link_libraries(millrace_sim_cluster PUBLIC ${MILLRACE_JEMALLOC})
 endif()
-millrace_test(sim_endtoend SOURCES sim_endtoend_test.cc USES sim_cluster sim telemetry LABELS sim SANITIZER none
-  SECOND *Mutants.* SimEndToEndRun.*)
+millrace_test(sim_endtoend SOURCES sim_endtoend_test.cc USES sim_cluster sim telemetry SANITIZER none COST 30)
 millrace_test(sim_nodes
   SOURCES eviction_test.cc failover_test.cc scaling_test.cc sim_nodes_test.cc stress_test.cc time_test.cc
-  USES sim_cluster sim telemetry LABELS sim SANITIZER none SECOND *Mutants.* SimClusterOfNodesRun.*)
+  USES sim_cluster sim telemetry SANITIZER none COST 120)
 millrace_test(sim_bookies SOURCES bookies_test.cc full_disks_test.cc lost_disks_test.cc
-  USES sim_cluster sim telemetry LABELS sim SANITIZER none)
+  USES sim_cluster sim telemetry SANITIZER none COST 40)
 millrace_test(sim_transactions SOURCES transaction_seeds_test.cc transaction_test.cc
-  USES sim_cluster sim telemetry LABELS sim SANITIZER none)
+  USES sim_cluster sim telemetry SANITIZER none COST 40)
 millrace_test(sim_timelines SOURCES ownership_test.cc recoveries_test.cc timelines_test.cc
-  USES sim_cluster sim recovery storage_history telemetry LABELS sim second SANITIZER none)
+  USES sim_cluster sim recovery storage_history telemetry SANITIZER none COST 60)
 millrace_test(sim_controllers SOURCES controllers_test.cc late_creation_test.cc
-  USES sim_cluster sim telemetry LABELS sim SANITIZER none)
-millrace_test(sim_tables SOURCES table_test.cc USES sim_cluster sim telemetry LABELS sim SANITIZER none SECOND *Mutants.*)
+  USES sim_cluster sim telemetry SANITIZER none)
+millrace_test(sim_tables SOURCES table_test.cc USES sim_cluster sim telemetry SANITIZER none)
 millrace_test(sim_late_requests SOURCES late_requests.cc late_requests_test.cc late_workload.cc
-  USES sim_cluster sim telemetry LABELS sim SANITIZER none SECOND *Mutants.* SimLateRequestsRun.*)
-millrace_test(sim_moves SOURCES moves_test.cc zones_test.cc USES sim_cluster sim telemetry LABELS sim SANITIZER none)
+  USES sim_cluster sim telemetry SANITIZER none)
+millrace_test(sim_moves SOURCES moves_test.cc zones_test.cc USES sim_cluster sim telemetry SANITIZER none COST 60)
 millrace_test(sim_kafka
   SOURCES kafka_caller.cc kafka_checkers.cc kafka_clients.cc kafka_copier.cc kafka_copy_checker.cc
     kafka_growth_test.cc kafka_member.cc kafka_pipeline.cc kafka_pipeline_test.cc kafka_stage.cc kafka_test.cc kafka_workload.cc
-  USES kafka_testing sim_cluster sim telemetry LABELS sim SANITIZER none OPTIMIZED
-  SECOND *Mutants.* SimKafkaRun.*)
+  USES kafka_testing sim_cluster sim telemetry SANITIZER none OPTIMIZED COST 120)

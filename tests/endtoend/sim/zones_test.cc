@@ -4,10 +4,10 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include <cstdlib>
 #include <iostream>
 #include <map>
 
+#include "common/base/testing/scale.h"
 #include "common/cluster/records.h"
 #include "common/cluster/zones.h"
 #include "common/telemetry/log.h"
@@ -186,10 +186,8 @@ TEST_F(ManyNodes, TwoBusySegmentsOfOneNodePartForGood) {
     EXPECT_EQ(moved, 2);
 }
 
-// scripts/nightly.sh sets MILLRACE_SIM_NODES to 100.
 TEST_F(ManyNodes, AGrownClusterWorksAndCostsEachNodeNoMore) {
-    const char* const asked = std::getenv("MILLRACE_SIM_NODES");
-    const NodeId all = asked != nullptr ? static_cast<NodeId>(std::stoul(asked)) : 30;
+    const NodeId all = std::min<NodeId>(at_scale<NodeId>(30), 100);
     const NodeId first = all / ((all + cluster::kNodesPerPace - 1) / cluster::kNodesPerPace);
     const auto steps_of_a_node = [this] {
         world_.run_for(5s);

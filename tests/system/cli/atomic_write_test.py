@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""`millrace write --atomic` and `millrace transaction`. TEST_TIER=night adds the tests that take a minute."""
+"""`millrace write --atomic` and `millrace transaction`."""
 
 import json
 import os
@@ -9,7 +9,7 @@ import subprocess
 import unittest
 from pathlib import Path
 
-from lib import tiers
+from lib import SCALE
 from lib.harness import PATIENCE_S, SystemTest, run, spawn, wait_for
 
 
@@ -146,7 +146,7 @@ class AtomicWriteTest(SystemTest):
 
     def test_killed_client_then_scale_and_killed_server(self):
         self.begin(lines(0, 3000))[0].kill()
-        text = lines(0, 400_000, 1000) if tiers.AT_NIGHT else lines(0, 5000)
+        text = lines(0, 5000 * SCALE)
         half = len(text) // 2
         writer, transaction = self.begin(text[:half], "--lease", "10m")
         self.store.kill()
@@ -175,7 +175,6 @@ class AtomicWriteTest(SystemTest):
         self.done(self.cli("stream", "seal", "s/t"))
         self.refused(self.cli("write", "s/t", "--atomic", "-"), 1, "is sealed")
 
-    @tiers.night
     def test_slow_pipe_outlives_the_lease_of_a_killed_client(self):
         slow, _ = self.begin(lines(0, 10), "--lease", "10s")
         killed, transaction = self.begin(lines(0, 3000), "--lease", "15s")
@@ -184,7 +183,6 @@ class AtomicWriteTest(SystemTest):
         self.finish(slow, lines(10, 20), 0, "acknowledged 20 events")
         self.expect(lines(0, 20))
 
-    @tiers.night
     def test_largest_event(self):
         text = b"before\n" + os.urandom(1 << 20).replace(b"\n", b"x") * 1024 + b"\nafter\n"
         self.done(self.cli("write", "s/t", "--atomic", "-", "--key", "k", stdin=text, timeout=600))

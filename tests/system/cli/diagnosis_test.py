@@ -6,10 +6,11 @@ import re
 import struct
 import subprocess
 import time
+import unittest
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 
-from lib import raw_frames, tiers
+from lib import raw_frames
 from lib.harness import PATIENCE_S, wait_for
 from lib.kafka import KafkaCase, Program, kcat
 from lib.raw_frames import utf
@@ -64,7 +65,6 @@ class LagTest(StreamCase):
         series = 'millrace_groups_usable_readers_count{group="s/g",kind="reader"}'
         wait_for(lambda: self.running.metrics().get(series) == 2, "the metric", pause_s=0.1)
 
-    @tiers.second
     def test_merges_wait_for_a_reader_of_pravega_that_is_epochs_behind(self):
         self.lines("stream", "create", "s/twin", "--segments", "2")
         self.lines("group", "create", "s/g", "t")
@@ -114,7 +114,6 @@ class KeyTest(StreamCase):
         self.refused(self.cli("read", "s/t", "--key", "k", "--group", "g"), 2, "--group")
         self.refused(self.cli("stream", "keys", "s/t"), 1, "no topic")
 
-    @tiers.second
     def test_the_hot_segment_is_marked(self):
         hot = self.json("stream", "locate", "s/t", "hot")["keys"][0]["segment"]
 
@@ -132,7 +131,6 @@ class KeyTest(StreamCase):
 
             self.assertIn(f"0.{hot} ", wait_for(row, f"the mark in {command}", pause_s=0.1)[0])
 
-    @tiers.second
     def test_messages_name_segments_as_the_tables_do(self):
         self.write(100)
         result = self.cli("read", "s/t", "--from", "s/t:0.0@0,0.1@3")
@@ -146,7 +144,6 @@ class KeyTest(StreamCase):
 
 
 class TopicTest(KafkaCase):
-    @tiers.second
     def test_a_key_is_found_whoever_chose_its_partition(self):
         server = self.kafka_server()
         self.create_topic("t", 3)
@@ -224,7 +221,6 @@ class SkipTest(StreamCase):
             self.refused(self.skip(1), 1, "no unread event")
             self.lines("group", "reset", "s/g", "--to", "head")
 
-    @tiers.second
     def test_a_running_reader_passes_an_event_that_it_has_buffered(self):
         # The reader blocks in its output, long before the last events.
         self.lines("write", "s/t", stdin=(b"x" * 999 + b"\n") * 4000 + b"bad\nlast")
@@ -239,7 +235,6 @@ class SkipTest(StreamCase):
         rest = reader.stdout.read().splitlines()
         self.assertEqual((len(rest), rest[-2:]), (4005, [b"x" * 999, b"last"]))
 
-    @tiers.second
     def test_a_reader_of_pravega_must_have_left_at_the_event(self):
         self.join_as_pravega()
         self.refused(self.skip(0), 1, "readers of Pravega")
@@ -250,7 +245,6 @@ class SkipTest(StreamCase):
             self.assertEqual(self.done(self.skip(0)).out, b"a\n")
             self.assertEqual(self.json("group", "describe", "s/g")["unassigned"][0]["offset"], 9)
 
-    @tiers.second
     def test_a_worker_prints_the_command_that_skips_its_bad_event(self):
         self.lines("stream", "create", "s/events", "--partitions", "1")
         self.lines("stream", "create", "s/results")
@@ -307,4 +301,4 @@ class SkipTest(StreamCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

@@ -6,9 +6,9 @@ import re
 import shutil
 import signal
 import subprocess
+import unittest
 from pathlib import Path
 
-from lib import tiers
 from lib.harness import PATIENCE_S, SystemTest, run, spawn, wait_for
 from lib.rest_client import Rest
 
@@ -146,7 +146,6 @@ class HistoryTest(PositionCase):
         self.assertEqual(behind.communicate(timeout=PATIENCE_S)[0], b"new1\n")
         self.assertEqual(self.lines("read", "s/t", "--from", "@" + self.path("behind")), ["new2"])
 
-    @tiers.second
     def test_a_transaction_from_before_a_restore_does_not_commit(self):
         def begin():
             pipes = {"stdin": subprocess.PIPE, "stderr": subprocess.PIPE}
@@ -171,7 +170,6 @@ class HistoryTest(PositionCase):
         fresh.communicate(b"fresh\n", timeout=PATIENCE_S)
         wait_for(lambda: self.lines("read", "s/t") == ["kept", "fresh"], "the commit", pause_s=0.1)
 
-    @tiers.second
     def test_a_mirror_notices_a_restored_source_whose_last_bytes_are_the_same(self):
         second = self.server("--containers", "2", name="second").controller
         mirror = ("mirror", "--from", self.at, "--streams", "s/t")
@@ -197,4 +195,4 @@ class HistoryTest(PositionCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

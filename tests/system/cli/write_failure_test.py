@@ -9,7 +9,6 @@ import signal
 import subprocess
 import unittest
 
-from lib import tiers
 from lib.harness import PATIENCE_S, SystemTest, run, spawn, wait_for
 
 LINES = [b"key%d of line %d %s" % (n % 97, n, b"x" * 200) for n in range(1, 60_001)]
@@ -116,7 +115,6 @@ class WriteFailureTest(SystemTest):
         server.thaw()
         self.go_on(server, said)
 
-    @tiers.second
     def test_an_interruption_while_the_server_hangs(self):
         server = self.server()
         self.stream_on(server)
@@ -150,7 +148,6 @@ class WriteFailureTest(SystemTest):
         self.assertTrue(said.endswith("acknowledged 1 events\n"), said)
         server.thaw()
 
-    @tiers.second
     @unittest.skipUnless(os.geteuid() == 0 and shutil.which("mount"), "needs root to mount a small file system")
     def test_a_disk_that_is_full(self):
         place = self.path("small")
@@ -247,4 +244,4 @@ class WriteFailureTest(SystemTest):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

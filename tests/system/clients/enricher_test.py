@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The examples for bookmarks give exact results under kill -9 and SIGSTOP. TEST_TIER=night adds a cluster."""
+"""The examples for bookmarks give exact results under kill -9 and SIGSTOP."""
 
 import json
+import unittest
 
-from lib import tiers
 from lib.enrichers import EXAMPLES, EnricherCases
 from lib.harness import run
 from lib.nodes import ClusterCase
@@ -14,7 +14,6 @@ class CppTest(EnricherCases, ClusterCase):
         return [f"{EXAMPLES}/millrace_enricher", controller, "shop"]
 
 
-@tiers.second
 class CppGroupTest(EnricherCases, ClusterCase):
     IN_GROUP = True
 
@@ -39,4 +38,4 @@ class CppGroupTest(EnricherCases, ClusterCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

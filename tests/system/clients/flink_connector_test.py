@@ -22,30 +22,29 @@ from unittest import mock
 from flink_connector.flow_cases import FlowTest, HybridTest  # noqa: F401
 from flink_connector.record_cases import BookmarkTest, RecordTest  # noqa: F401
 from flink_connector.table_cases import CatalogTest, SqlTest  # noqa: F401
-from lib import ROOT, flink, tiers
+from lib import ROOT, SCALE, flink
 from lib.flink import KEYS, Flink, Lines
 from lib.flink_case import AT_LEAST_ONCE, INTERVAL, NO_PERIODIC, RESTARTS, RESTORE, FlinkCase, shared
 from lib.harness import MILLRACE, PATIENCE_S, Server, reserve_port, run, spawn, wait_for
 from lib.nodes import NUMBERS, needs_zookeeper
-from lib.releases import files_of_releases, interface, java_breaks, java_surface, of_this_tier, unpack
+from lib.releases import files_of_releases, interface, java_breaks, java_surface, unpack
 from lib.secure import SecureTest, write_private
+
+SEED = int(os.environ.get("MILLRACE_SEED", "1"))
 
 
 class UnitTest(unittest.TestCase):
-    @tiers.both
     def test_the_planner_the_settings_and_the_formats(self):
         built = flink.build().parent
-        seeds = tiers.seeds(100, 400, 30_000)
-        first = seeds.start + (random.randrange(1 << 40) if tiers.AT_NIGHT else 0)
         classes = [
             f"io.millrace.flink.{path.stem}" for path in built.glob("test-classes/io/millrace/flink/*Test.class")
         ]
         self.assertGreaterEqual(len(classes), 3)
         path = f"{built}/test-classes:{built}/classes:{built}/lib/*"
-        java = ["java", f"-Dseed={first}", f"-Dseeds={len(seeds)}", "-cp", path, "org.junit.runner.JUnitCore"]
+        java = ["java", f"-Dseed={SEED}", f"-Dseeds={400 * SCALE}", "-cp", path, "org.junit.runner.JUnitCore"]
         done = subprocess.run(
             [*java, *classes],
-            env=os.environ | ({} if tiers.AT_NIGHT else flink.SHORT_RUN),
+            env=os.environ | flink.SHORT_RUN,
             capture_output=True,
             text=True,
         )
@@ -53,7 +52,6 @@ class UnitTest(unittest.TestCase):
 
 
 class SourceTest(FlinkCase):
-    @tiers.first
     def test_a_failure_in_a_merge_under_back_pressure_and_a_rescale(self):
         lines = self.lines(2)
         lines.write(100)
@@ -117,7 +115,6 @@ class SourceTest(FlinkCase):
         lines, job, staying = self.split_off_a_quiet_segment({"idle-ms": 2000})
         lines.wait_for_watermark(job, staying)
 
-    @tiers.night
     def test_watermark_alignment_does_not_stall_a_scale(self):
         lines = self.lines(2)
         self.write_through_scales(lines, 1, 4, 2, 3)
@@ -197,7 +194,6 @@ class SinkTest(FlinkCase):
         job.wait_for(lambda: job.metric("in.numRecordsIn") == 100, "the events")
         return job, {RESTORE: job.savepoint()} | options
 
-    @tiers.first
     def test_a_restore_commits_and_a_cancellation_aborts(self):
         lines = self.lines()
         job, restore = self.prepare(lines, {"parallelism.default": 1, "no-shuffle": True})
@@ -250,7 +246,6 @@ class SinkTest(FlinkCase):
         job.finish()
         lines.check(job)
 
-    @tiers.night
     def test_eight_subtasks_outlast_an_outage_in_the_default_heap(self):
         server = self.server()
         self.controller = server.controller
@@ -282,7 +277,6 @@ class SinkTest(FlinkCase):
         lines.write(1)
         self.start(lines, restore | {"sink.lost-transaction": "skip-unknown"}).wait_for(lines.read, "the next line")
 
-    @tiers.night
     def test_a_transaction_lives_while_its_job_runs_and_then_expires(self):
         lines = self.lines()
         job, restore = self.prepare(lines, {"parallelism.default": 1, "sink.transaction-lease": "10s"})
@@ -301,7 +295,6 @@ class SinkTest(FlinkCase):
 class ReleasedTest(FlinkCase):
     """tests/released/README.md describes the files."""
 
-    @tiers.first
     def test_the_options_stay(self):
         now = set(shared["flink"].ask("options", {}))
         corrected = {one["released"]: one["now"] for one in json.loads(interface("corrected.json")).values()}
@@ -310,14 +303,12 @@ class ReleasedTest(FlinkCase):
         self.assertEqual({fact for fact in released - now if not fact.endswith(" is required")}, set())
         self.assertEqual({fact for fact in now - released if fact.endswith(" is required")}, set())
 
-    @tiers.first
     def test_the_public_classes_stay(self):
         now = java_surface(shared["jar"].parent / "classes/io/millrace/flink")
         self.assertEqual(java_breaks(interface("flink-classes.txt"), now), [])
 
-    @tiers.both
     def test_a_savepoint_commits_its_transactions_and_goes_on(self):
-        for savepoint in map(Path, of_this_tier(files_of_releases("savepoint"))):
+        for savepoint in map(Path, files_of_releases("savepoint")):
             data = unpack(savepoint.with_name("clients.tar.xz"), self.directory)
             # The server has moved. After a restore, it would commit no transaction of the savepoint.
             for origin in Path(data).glob("origin-*"):
@@ -383,7 +374,6 @@ class FollowTest(FlinkCase):
         settings = {"jobmanager.scheduler": "adaptive", **{prefix + name: "100ms" for name in quick}}
         self.cluster = shared["flink"].cluster(3, **settings)
 
-    @tiers.night
     def test_a_slow_job_grows_beyond_its_segments_and_its_pinned_sink_stays(self):
         self.use_the_adaptive_scheduler()
         lines = self.lines()
@@ -433,7 +423,6 @@ class FollowTest(FlinkCase):
         self.assertEqual(follower.returncode, 0)
 
 
-@tiers.night
 class KillTest(FlinkCase):
     def test_the_server_and_the_job_manager(self):
         server = self.server()
@@ -441,7 +430,7 @@ class KillTest(FlinkCase):
         lines = self.lines(2)
         retain = {"execution.checkpointing.externalized-checkpoint-retention": "RETAIN_ON_CANCELLATION"}
         restore = {}
-        chance = random.Random(int(os.environ.get("MILLRACE_SEED", "1")))
+        chance = random.Random(SEED)
         for life, parallelism in enumerate((2, 3)):
             with contextlib.closing(Flink(self.path(f"flink{life}"))) as process:
                 self.cluster = process.cluster()
@@ -464,7 +453,6 @@ class KillTest(FlinkCase):
         lines.check(self.start(lines, restore))
 
 
-@tiers.night
 @needs_zookeeper
 class SecureClusterTest(FlinkCase, SecureTest):
     def test_a_killed_node_does_not_restart_the_job(self):
@@ -524,14 +512,12 @@ class PageTest(FlinkCase):
     def test_sql(self):
         self.assertRegex(self.run_section("SQL in five minutes", self.server()), r"\|\s+ada \|\s+42 \|")
 
-    @tiers.night
     def test_the_catalog(self):
         self.assertRegex(self.run_section("The catalog", self.server()), r"\|\s+1234 \|")
 
-    @tiers.night
     def test_the_elastic_job(self):
         self.assertIn("4 segments: the job runs with parallelism 4", self.run_section("An elastic job", self.server()))
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

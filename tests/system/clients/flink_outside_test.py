@@ -12,11 +12,12 @@ import shutil
 import signal
 import subprocess
 import types
+import unittest
 import zipfile
 from pathlib import Path
 from xml.etree import ElementTree
 
-from lib import ROOT, flink, tiers
+from lib import ROOT, flink
 from lib.bookies import Ensemble
 from lib.harness import MILLRACE, PATIENCE_S, SystemTest, reserve_port, wait_for
 from lib.nodes import needs_zookeeper
@@ -34,7 +35,6 @@ def must_run(*command, seconds=10 * PATIENCE_S, **options):
     return done.stdout
 
 
-@tiers.night
 class OutsideTest(SystemTest):
     def test_the_suites_of_flink_pass(self):
         libraries = DOWNLOADS / "suites"
@@ -160,4 +160,4 @@ class OutsideTest(SystemTest):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Millrace's own Java client (client/java) against real servers. Building it also runs its unit tests.
 
-TEST_TIER=night adds what only scripts/nightly.sh runs. MILLRACE_SEED chooses other scales.
+MILLRACE_SEED chooses other scales.
 """
 
 import contextlib
@@ -23,7 +23,7 @@ import zipfile
 from pathlib import Path
 from unittest import mock
 
-from lib import ROOT, maven, tiers
+from lib import ROOT, SCALE, maven
 from lib.enrichers import EXAMPLES, EnricherCases, Pipeline
 from lib.frame_proxy import FrameProxy, listen_and_reserve
 from lib.harness import PATIENCE_S, SystemTest, reserve_port, run, spawn, succeed, wait_for
@@ -38,7 +38,7 @@ from lib.secure import Authority, SecureTest, write_private
 from lib.strange_controllers import HoldsACall, LosesFirstCall, LosesFirstReply
 from local_cluster.maven import libraries
 
-BUILD = os.environ.get("JAVA_CLIENT_BUILD", os.path.join(ROOT, "build", "java-client"))
+BUILD = os.path.join(ROOT, "build", "java-client")
 SEED = int(os.environ.get("MILLRACE_SEED", "1"))
 # The small heap shows that memory is bounded. The optimizing compiler costs short runs more than it saves.
 JAVA = ("java", "-Xmx256m", "-XX:+ExitOnOutOfMemoryError", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1")
@@ -185,7 +185,6 @@ class CreateTest(JavaTest):
 
 
 class LostObjectTest(JavaTest):
-    @tiers.second
     def test_a_position_after_the_loss_works(self):
         server = self.server("--tiering-age-max-seconds", "1")
         self.create_stream(server.controller)
@@ -224,41 +223,34 @@ class RecordTest(JavaTest):
             self.java.do("record", name, fault=self.step)
         self.assertEqual(self.consume("withKafka", "%k %h %T %s", "-o", "-1"), ["key trace=1,trace=2 1234 value"])
 
-    @tiers.second
     def test_a_transaction_that_is_closed_and_a_program_that_ends_flush(self):
         self.java.do("edge", "closingATransactionFlushes")
         stream = self.java.do("edge", "exitFlushes")
         self.assertEqual(self.java.process.wait(PATIENCE_S), 0)
         self.assertEqual(succeed("read", stream, "--output", "json", controller=self.controller).count(b"\n"), 1000)
 
-    @tiers.second
     def test_a_stream_becomes_a_topic_under_its_writers_and_readers(self):
         self.java.do("record", "becomesATopic", fault=self.step)
         self.java.do("record", "largeEventMeetsTheConversion", fault=self.step)
         self.assertEqual(self.consume("largeEventMeetsTheConversion", "%s"), ["first", "after"])
 
-    @tiers.second
     def test_a_compacted_topic_with_kafkas_hash_grows_and_is_read_whole(self):
         self.java.do("record", "compactedAndGrown", fault=self.step)
         keys = "".join(f"key{n}:again\n" for n in range(300)).encode()
         kcat(self.brokers, "-P", "-K:", "-X", "partitioner=murmur2", "-t", "compactedAndGrown", stdin=keys)
         self.assertEqual(len(set(self.consume("compactedAndGrown", "%k %p"))), 301)
 
-    @tiers.second
     def test_only_readers_from_before_a_deletion_behind_a_growth_get_an_error(self):
         self.java.do("record", "deletedBehindAGrowth", fault=self.step)
 
-    @tiers.second
     def test_bookmarks(self):
         positions = ("positionsOfAConnector", "positionsFarApart")
         for name in ("alone", *positions, "groupLeavesAndFails", "groupRecovers", "mixedGroup", "marks"):
             self.java.do("bookmark", name)
 
-    @tiers.second
     def test_a_commit_without_a_reply_can_only_be_repeated(self):
         self.java.do("bookmark", "lostReply", fault=self.step)
 
-    @tiers.second
     def test_a_kafka_producer_with_our_partitioner_agrees_on_each_key(self):
         self.step("millrace scope create kafka")
         self.step("millrace stream create kafka/both_ports --partitions 3 --hash millrace")
@@ -276,7 +268,6 @@ class RecordTest(JavaTest):
         self.assertEqual({partition for _, partition in places}, set("01234"))
 
 
-@tiers.second
 class EnricherTest(EnricherCases, ClusterCase):
     def command(self, controller):
         return [*JAVA, "-cp", CLASSPATH, "Enricher", controller, "shop"]
@@ -294,7 +285,6 @@ class MixedPipeline(Pipeline):
         return super().launch()
 
 
-@tiers.second
 class GroupEnricherTest(EnricherCases, ClusterCase):
     """Java and C++ readers share the group, so each recovers the bookmarks of the other."""
 
@@ -358,13 +348,11 @@ class StandaloneTest(SecureCase):
         positions = ("positions", "stalePositions", "partialPosition")
         self.run_cases("administration", *positions, "segmentReader", *transactions, "backPressure")
 
-    @tiers.second
     def test_compression_with_tokens(self):
         self.admin += ("compress = true",)
         self.run_cases("segmentReader", "transactions")
         self.java.do("group", "sharing")
 
-    @tiers.second
     def test_edges(self):
         self.run_cases("nulls", "twoThreads", "streamMadeAgain", "closingFlushes", "closingEndsInTime", kind="edge")
         self.assertIn("closed with 8 unacknowledged events", self.java.log.read_text())
@@ -384,21 +372,17 @@ class StandaloneTest(SecureCase):
             kind="group",
         )
 
-    @tiers.second
     def test_groups_with_lost_streams_and_retention(self):
         self.run_cases("remains", "lostStreams", "subscribers", "manyEpochs", kind="group")
 
-    @tiers.night
     def test_long_cases(self):
         self.run_cases("pings", "manySegments")
 
-    @tiers.night
     def test_an_event_of_100_mib(self):
         # The case keeps the event, and the reader needs twice its size.
         self.java = self.driver("roomy", "-Xmx640m")
         self.run_cases("hugeEvent")
 
-    @tiers.second
     def test_kills_scales_and_truncation_with_short_tokens(self):
         server = self.secure_server("--token-life-seconds", "2")
 
@@ -406,9 +390,8 @@ class StandaloneTest(SecureCase):
             server.kill()
             server.start()
 
-        self.run_load(server.controller, [restart] * (10 if tiers.AT_NIGHT else 2))
+        self.run_load(server.controller, [restart] * 2 * SCALE)
 
-    @tiers.second
     def test_logins(self):
         self.secrets.add_user("reader", "prn::/scope:s/*,READ")
         controller = self.secure_server().controller
@@ -432,7 +415,6 @@ class StandaloneTest(SecureCase):
         self.connect(controller, *reader)
         self.assertEqual(self.java.do("read", STREAM, 2), "one two")
 
-    @tiers.second
     def test_a_certificate_with_tls_1_2(self):
         """In TLS 1.2, the server holds back a client's chain until the proof of its key has arrived."""
         controller = self.secure_server().controller
@@ -445,7 +427,6 @@ class StandaloneTest(SecureCase):
         self.assertEqual(set(re.findall(r"Negotiated protocol version: (\S+)", self.java.log.read_text())), {"TLSv1.2"})
 
 
-@tiers.night
 @needs_zookeeper
 class ClusterTest(SecureCase):
     def test_dead_and_silent_nodes(self):
@@ -592,14 +573,13 @@ class MixedGroupTest(GroupCase, SecureCase):
             scale(self.controller, self.chance, 4)
         self.wait_for_every_key()
 
-    @tiers.second
     def test_java_and_cpp_under_scales_and_kills(self):
         self.chance = random.Random(SEED)
         server = self.start_group("--token-life-seconds", "2")
         self.java.do("join", self.out, "java", 600)
         self.feed()
         # Each victim has its own name, or its commits would count for the events that an earlier one has left open.
-        victims = [f"doomed-java{round_}" for round_ in range(10 if tiers.AT_NIGHT else 1)]
+        victims = [f"doomed-java{round_}" for round_ in range(SCALE)]
         for doomed in victims:
             victim = self.driver(doomed)
             self.connect(server.controller, *self.service, java=victim)
@@ -629,7 +609,6 @@ class MixedGroupTest(GroupCase, SecureCase):
             self.assertEqual(cpp.wait(PATIENCE_S), 0)
         self.judge_group(*victims, "doomed-cpp")
 
-    @tiers.second
     def test_a_frozen_reader_returns_nothing_and_catches_up_with_a_compacted_log(self):
         self.start_group()
         frozen = self.driver("frozen")
@@ -652,7 +631,6 @@ class MixedGroupTest(GroupCase, SecureCase):
         self.assertNotIn("payload", next(line for line in self.lines() if line["reader"] == "frozen"))
         self.judge_group("frozen")
 
-    @tiers.night
     @needs_zookeeper
     def test_dead_nodes(self):
         self.chance = random.Random(SEED)
@@ -674,7 +652,6 @@ class MixedGroupTest(GroupCase, SecureCase):
         self.judge_group()
         self.assertEqual(cpp.wait(PATIENCE_S), 0)
 
-    @tiers.second
     def test_each_side_resets_to_the_checkpoint_of_the_other(self):
         self.start_group()
         self.cli("group", "create", "s/g", "t")
@@ -739,7 +716,6 @@ class NetworkTest(GroupCase):
         answer = self.java.ask("connect", write_private(self.path("profile"), "compress = true"))
         self.assertRegex(answer, "^error UNSUPPORTED false .*com.github.luben:zstd-jni")
 
-    @tiers.second
     def test_connections_that_break_inside_frames(self):
         proxy = FrameProxy("127.0.0.2")
         self.addCleanup(proxy.close)
@@ -748,7 +724,7 @@ class NetworkTest(GroupCase):
         for command in (f"load {self.directory} java", "follow", "progress", "large"):
             self.java.do(command)
         wait_for(lambda: proxy.replies.cuts == 1, "the lost answer to a merge")
-        for round_ in range(100 if tiers.AT_NIGHT else 8):
+        for round_ in range(8 * SCALE):
             direction = (proxy.requests, proxy.replies)[round_ % 2]
             direction.cut()
             if round_ % 3 == 0:
@@ -757,7 +733,6 @@ class NetworkTest(GroupCase):
             self.java.do("progress")
         self.finish_load(server.controller)
 
-    @tiers.second
     def test_a_group_whose_requests_and_replies_get_lost(self):
         proxy = FrameProxy("127.0.0.2")
         self.addCleanup(proxy.close)
@@ -766,7 +741,7 @@ class NetworkTest(GroupCase):
         self.feed()
         self.wait_for_every_key()
         chance = random.Random(SEED)
-        for round_ in range(100 if tiers.AT_NIGHT else 10):
+        for round_ in range(10 * SCALE):
             direction = (proxy.requests, proxy.replies)[round_ % 2]
             direction.cut()
             self.java.do("commits", 5)
@@ -774,7 +749,6 @@ class NetworkTest(GroupCase):
             wait_for(lambda: not direction.armed, "a cut")
         self.judge_group()
 
-    @tiers.second
     def test_garbage_ends_in_an_error(self):
         listener = self.enterContext(listen_and_reserve("127.0.0.2"))
         self.addCleanup(listener.shutdown, socket.SHUT_RDWR)
@@ -814,7 +788,6 @@ class PageTest(SystemTest):
         done = self.run_program(CLASSPATH, "Orders", self.server())
         self.assertEqual((done.returncode, done.stdout), (0, "order 1\norder 2\n"), done.stderr)
 
-    @tiers.second
     def test_the_service_and_the_transaction(self):
         server = self.server()
         self.run_program(CLASSPATH, "Orders", server)
@@ -835,13 +808,11 @@ class PageTest(SystemTest):
         done = self.run_program(CLASSPATH, "Billing", server)
         self.assertEqual((done.returncode, done.stdout), (0, "order 3\n"), done.stderr)
 
-    @tiers.second
     def test_the_oldest_libraries_that_the_page_allows(self):
         oldest = libraries(ROOT / "tests/system/clients/java_client/oldest", Path(BUILD, "oldest"))
         done = self.run_program(f"{oldest}/*:{BUILD}/driver:{BUILD}/classes", "Orders", self.server())
         self.assertEqual((done.returncode, done.stdout), (0, "order 1\norder 2\n"), done.stderr)
 
-    @tiers.second
     def test_old_libraries(self):
         """The shaded jar works beside them, and the plain client says what is wrong."""
         maven.run(ROOT / "client/java", f"-Dmillrace.build={BUILD}", "-DskipTests", "verify")
@@ -868,7 +839,6 @@ class PageTest(SystemTest):
             done = self.run_program(f"{jars}:{CLASSPATH}", "Orders", server)
             self.assertRegex(done.stderr, "MillraceException: .*millrace-client-shaded", library)
 
-    @tiers.night
     def test_both_projects_share_a_stream(self):
         """Pravega's client reads what ours wrote, and ours then reads what both wrote."""
         maven.run(ROOT / "client/java", f"-Dmillrace.build={BUILD}", "-DskipTests", "install")
@@ -901,4 +871,4 @@ class PageTest(SystemTest):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

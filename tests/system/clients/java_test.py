@@ -16,14 +16,14 @@ import tarfile
 import time
 import unittest
 
-from lib import ROOT, raw_frames, tiers
+from lib import ROOT, SCALE, raw_frames
 from lib.frame_proxy import FrameProxy
 from lib.harness import Server, run, wait_for
 from lib.java_cases import CASE_S, EVENTS, JavaCases
 
 RELEASED = os.path.join(ROOT, "tests", "released")
-KILLS = int(os.environ.get("JAVA_CASES_KILLS", "2"))
-STOP_S = int(os.environ.get("JAVA_CASES_STOP", "5"))
+KILLS = 2 * SCALE
+STOP_S = min(5 * SCALE, 40)
 
 
 class Behind(Server):
@@ -53,7 +53,6 @@ class Behind(Server):
         self.proxy.close()
 
 
-@tiers.second
 @unittest.skipUnless(shutil.which("mvn") and shutil.which("java"), "needs Java and Maven")
 class JavaTest(JavaCases):
     def setUp(self):
@@ -101,7 +100,6 @@ class JavaTest(JavaCases):
         self.assert_survives(name, self.crash)
         self.assert_nothing_went_wrong_here()
 
-    @tiers.first
     def test_transactions(self):
         self.case_with_crash("transactions")
 
@@ -120,7 +118,6 @@ class JavaTest(JavaCases):
     def test_writers(self):
         self.case("writes")
 
-    @tiers.first
     def test_reader_groups(self):
         self.case("groups")
 
@@ -140,7 +137,6 @@ class JavaTest(JavaCases):
         self.store.options += ("--epochs-before-head", "1")
         self.case("short_history", histories=False)
 
-    @unittest.skipUnless("JAVA_CASES_EVENTS" in os.environ, "only in the long form")
     def test_idle_clients_across_dropped_epochs(self):
         self.store.options += ("--epochs-before-head", "1")
         self.case("dropped_epochs", histories=False)
@@ -216,7 +212,6 @@ class JavaTest(JavaCases):
         now = appended()
         wait_for(lambda: appended() > now + 100, "events are acknowledged again")
 
-    @tiers.first
     def test_a_server_that_is_killed(self):
         self.store.start()
 
@@ -283,7 +278,6 @@ class JavaTest(JavaCases):
             source.write(program)
         self.assertEqual(self.run_source(self.path("Orders.java")).stdout, "order 1\norder 2\n")
 
-    @tiers.first
     def test_a_reader_group_of_a_released_server_goes_on(self):
         for archive in glob.glob(os.path.join(RELEASED, "*", "java.tar.xz")):
             with self.subTest(archive=archive):
@@ -336,4 +330,4 @@ class JavaTest(JavaCases):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

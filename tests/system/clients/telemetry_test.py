@@ -5,14 +5,13 @@ import contextlib
 import itertools
 import signal
 import threading
+import unittest
 
-from lib import tiers
 from lib.enrichers import EXAMPLES
 from lib.fleet import Fleet
 from lib.harness import PATIENCE_S, SystemTest, wait_for
 
 
-@tiers.second
 class TelemetryTest(SystemTest):
     def setUp(self):
         super().setUp()
@@ -88,4 +87,4 @@ class TelemetryTest(SystemTest):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

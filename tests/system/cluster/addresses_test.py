@@ -9,7 +9,7 @@ import unittest
 from functools import partial
 from pathlib import Path
 
-from lib import raw_zookeeper, tiers
+from lib import raw_zookeeper
 from lib.bookies import new_address
 from lib.harness import PATIENCE_S, run, spawn, wait_for, with_enough_time
 from lib.nodes import ClusterCase
@@ -73,7 +73,6 @@ class AddressesTest(ClusterCase):
         outside = with_enough_time(partial(nodes.run, "read", "s/t"), ":12345")
         self.assertTrue(any(f"{host}:12345" in outside.err for host in advertised.values()), outside)
 
-    @tiers.night
     def test_a_node_exits_if_its_next_session_finds_another_cluster(self):
         nodes = self.cluster("--containers", "1", count=2, log="built-in").start()
         zookeeper, path = nodes.zookeeper.split("/")
@@ -91,7 +90,6 @@ class AddressesTest(ClusterCase):
         self.assertEqual(nodes[1].wait(), 1)
         self.assertIn("now holds cluster abab", nodes[1].log_tail())
 
-    @tiers.night
     def test_two_nodes_swap_their_addresses(self):
         nodes = self.cluster("--containers", "3", log="built-in").start()
         self.done(nodes.run("scope", "create", "s"))

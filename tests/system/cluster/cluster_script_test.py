@@ -10,7 +10,7 @@ import subprocess
 import unittest
 from pathlib import Path
 
-from lib import ROOT, tiers
+from lib import ROOT
 from lib.bookies import CAN_RUN, HAS_ZOOKEEPER
 from lib.harness import MILLRACE, Result, SystemTest, run, wait_for
 
@@ -102,7 +102,6 @@ class ClusterScriptTest(SystemTest):
         self.write_stop_and_read(controllers)
         self.assertFalse(Path(self.directory, "downloads").exists())
 
-    @tiers.night
     def test_kafka_ports_stay_and_a_topic_survives_a_kill(self) -> None:
         ready = self.done(self.cluster("start", "--kafka", *SHORT_WAITS)).out
         ((controllers, brokers),) = re.findall(r"\Aready controllers=(\S+) kafka=(\S+)\n\Z", ready)
@@ -122,7 +121,6 @@ class ClusterScriptTest(SystemTest):
         cli("stream", "update", "a/b_c", "--set", "max.message.bytes=5000")
         self.assertRegex(cli("stream", "list", "a", "--long"), rb" b_c +16 +100\n")
 
-    @tiers.night
     def test_security_stays_on_with_other_options(self) -> None:
         started = self.done(self.cluster("start", "--security", "on", *SHORT_WAITS))
         controllers = started.out.strip().partition("=")[2]

@@ -13,17 +13,16 @@ import socket
 import subprocess
 import unittest
 
-from lib import tiers
+from lib import SCALE
 from lib.bookies import CAN_RUN
 from lib.harness import ControllerNode, Node, StoreNode, run, spawn, wait_for
 from lib.java_cases import JavaCases
 from lib.loads import STREAM
 from lib.nodes import NUMBERS, ClusterCase, cluster_status, needs_apache_bookies
 
-ROUNDS = int(os.environ.get("CLUSTER_ROUNDS", "3"))
+ROUNDS = 3 * SCALE
 
 
-@tiers.second
 class ClusterTest(ClusterCase):
     def make_stream(self, node):
         self.done(run("scope", "create", "s", controller=node.controller))
@@ -54,7 +53,6 @@ class ClusterTest(ClusterCase):
 
         wait_for(told, f"health with {parts}")
 
-    @tiers.first
     def test_each_node_is_killed_in_turn(self):
         nodes = self.cluster().start()
         # The clients know only the first victim.
@@ -162,7 +160,6 @@ class ClusterTest(ClusterCase):
             load.wait_for_every_key()
         load.finish(nodes.controllers)
 
-    @tiers.first
     def test_controllers_and_stores_apart(self):
         nodes = self.cluster(count=0)
         first, second = (nodes.add(number, kind=ControllerNode) for number in (101, 102))
@@ -284,7 +281,6 @@ class ClusterTest(ClusterCase):
         os.rename(self.path("unmounted"), self.path("cluster/storage"))
         self.expect_events(nodes[2], 100)
 
-    @tiers.first
     def test_refuses_what_belongs_to_something_else(self):
         nodes = self.cluster(count=2).start()
 
@@ -312,7 +308,6 @@ class ClusterTest(ClusterCase):
             config.write(f"data-dir = {self.path('alone')}\nzookeeper = {nodes.zookeeper}\n")
         self.refused(run("standalone", "--config", self.path("node.conf")), 2, "unknown setting 'zookeeper'")
 
-    @tiers.first
     def test_says_that_it_waits_for_zookeeper(self):
         # This port is in use, but never answers.
         with socket.socket() as deaf:
@@ -328,7 +323,6 @@ class ClusterTest(ClusterCase):
             self.assertEqual(node.terminate(), 0)
 
 
-@tiers.second
 @unittest.skipUnless(CAN_RUN, "needs Java and Maven")
 class JavaClientTest(ClusterCase, JavaCases):
     def controller_uri(self):
@@ -358,4 +352,4 @@ class JavaClientTest(ClusterCase, JavaCases):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

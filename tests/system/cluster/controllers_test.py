@@ -2,16 +2,16 @@
 """The unmodified Java client changes streams while three controllers are killed in turn."""
 
 import itertools
-import os
 import subprocess
 import unittest
 
+from lib import SCALE
 from lib.crashes import serve_crashes
 from lib.harness import ControllerNode, StoreNode
 from lib.java_cases import JavaCases
 from lib.nodes import ClusterCase
 
-KILLS = int(os.environ.get("CONTROLLER_KILLS", "3"))
+KILLS = 3 * SCALE
 STORES = (1, 2)
 CONTROLLERS = (3, 4, 5)
 

@@ -11,7 +11,6 @@ import shutil
 import unittest
 from pathlib import Path
 
-from lib import tiers
 from lib.bookies import Ensemble
 from lib.harness import Server, SystemTest, run, wait_for
 from lib.nodes import ClusterCase
@@ -113,7 +112,6 @@ class StandaloneCopies(Events):
         original.start()
         self.expect_events()
 
-    @tiers.night
     def test_a_copy_replaces_a_dead_original_which_then_refuses(self):
         storage = self.path("storage")
         original = self.start(f"file:{storage}")
@@ -127,7 +125,6 @@ class StandaloneCopies(Events):
         self.at = original.start().controller
         self.expect_events()
 
-    @tiers.night
     def test_an_old_copy_refuses_a_bucket_whose_server_has_stopped(self):
         original = self.start(self.use_s3())
         copy = self.copy_of(original)
@@ -191,13 +188,11 @@ class ClusterCopies(Events, ClusterCase):
     def test_a_recovery_refuses_beside_living_nodes_and_force_ends_them(self):
         self.check_recovery_beside_living_nodes(self.start(count=2))
 
-    @tiers.night
     def test_a_recovery_finds_living_nodes_through_a_bucket(self):
         new = self.check_recovery_beside_living_nodes(self.start(count=2, storage=self.use_s3()))
         self.at = new.start().controllers
         self.expect_events()
 
-    @tiers.night
     def test_a_recovery_finds_nodes_that_have_lost_zookeeper(self):
         nodes = self.start(count=2)
         self.write(flush=True)
@@ -207,7 +202,6 @@ class ClusterCopies(Events, ClusterCase):
         nodes.ensemble.start()
         self.refused(self.recover(nodes.storage)[0], 1, "node 1 at", "node 2 at")
 
-    @tiers.night
     def test_a_drill_on_a_copy_and_a_missing_mount_stop_no_node(self):
         nodes = self.start(count=2)
         self.write(flush=True)
@@ -223,7 +217,6 @@ class ClusterCopies(Events, ClusterCase):
         self.expect_events()
         nodes.check_exits()
 
-    @tiers.second
     def test_a_rolled_back_cluster_refuses_and_spoils_no_recovery(self):
         nodes = self.start(count=2)
         self.stop()
@@ -240,15 +233,12 @@ class ClusterCopies(Events, ClusterCase):
         save = ("cluster", "save-metadata", "--zookeeper", rolled_back.zookeeper, "--storage", nodes.storage)
         self.refused(run(*save), 1, "has moved on without this cluster")
         self.assertEqual(stored_files(self.storage), before)
-        if not tiers.AT_NIGHT:
-            return
         recovered, new = self.recover(nodes.storage)
         self.done(recovered)
         self.at = new.start().controllers
         self.expect_events()
         self.assertEqual(self.cli("table", "get", "s/table", "key"), b"value\n")
 
-    @tiers.night
     def test_a_clone_of_a_running_cluster_refuses(self):
         nodes = self.start(session_s=6)
         self.write(flush=True)
@@ -266,7 +256,6 @@ class ClusterCopies(Events, ClusterCase):
         nodes.start()
         self.expect_events()
 
-    @tiers.night
     def test_a_node_on_a_copy_of_the_storage_refuses(self):
         nodes = self.start()
         self.write(flush=True)
@@ -285,7 +274,6 @@ class ClusterCopies(Events, ClusterCase):
         self.write(flush=True)
         self.expect_events()
 
-    @tiers.night
     def test_the_operator_accepts_a_storage_that_went_back(self):
         nodes = self.start(count=2)
         self.write(flush=True)
@@ -300,7 +288,6 @@ class ClusterCopies(Events, ClusterCase):
         nodes.start()
         self.expect_events()
 
-    @tiers.night
     def test_an_import_refuses_the_storage_of_a_running_copy(self):
         storage = self.path("storage")
         original = self.server("--storage-dir", storage)
@@ -313,7 +300,6 @@ class ClusterCopies(Events, ClusterCase):
         self.begin(original.controller)
         self.write(flush=True)
 
-    @tiers.night
     def test_running_nodes_name_a_restored_zookeeper(self):
         nodes = self.start(count=2)
         data = f"{nodes.ensemble.directory}/zookeeper"
@@ -334,7 +320,6 @@ class ClusterCopies(Events, ClusterCase):
         nodes.start()
         self.expect_events()
 
-    @tiers.night
     @unittest.skipUnless(os.environ.get("OLDER_MILLRACE"), "needs OLDER_MILLRACE")
     def test_released_nodes_cause_no_refusal(self):
         older = os.environ["OLDER_MILLRACE"]
@@ -354,4 +339,4 @@ class ClusterCopies(Events, ClusterCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The cost of idle streams and of transactions, measured at a real ZooKeeper.
 
-TEST_TIER=night runs the sizes for the night. OLDER_MILLRACE names the last release, whose open transactions must go on.
+OLDER_MILLRACE names the last release, whose open transactions must go on.
 """
 
 import glob
@@ -12,7 +12,7 @@ import socket
 import struct
 import unittest
 
-from lib import tiers
+from lib import SCALE
 from lib.harness import MILLRACE, SystemTest, connect, run, succeed, wait_for
 from lib.nodes import ClusterCase
 from lib.raw_calls import OK, Http2, field, fields
@@ -70,11 +70,10 @@ def log_bytes_of(ensemble):
     return total
 
 
-@tiers.second
 class ZooKeeperCostTest(ClusterCase):
     def test_idle_streams_and_transactions(self):
         periods = ("--retention-period-seconds", "1s", "--metadata-copy-seconds", "1s", "--sample-period-seconds", "1s")
-        self.nodes = self.cluster(*periods, name="millrace", count=3 if tiers.AT_NIGHT else 2, session_s=20).start()
+        self.nodes = self.cluster(*periods, name="millrace", count=2, session_s=20).start()
         succeed("scope", "create", "orders", controller=self.nodes.controllers)
         self.calls = Calls(self, self.nodes[2].controller)
         with self.subTest("idle streams"):
@@ -104,7 +103,7 @@ class ZooKeeperCostTest(ClusterCase):
 
     def check_idle_streams(self):
         requests, streams = [], 0
-        for size in (500, 5000) if tiers.AT_NIGHT else (200,):
+        for size in (200, 600 * SCALE):
             for number in range(streams, size):
                 self.calls.create_stream(f"idle-{number}", *((BY_TIME, 60_000) if number % 2 else (BY_SIZE, 1000)))
             streams = size
@@ -124,7 +123,7 @@ class ZooKeeperCostTest(ClusterCase):
     def check_transactions(self):
         self.done(self.nodes.run("stream", "create", "orders/payments"))
         self.calls.finish(self.calls.begin())
-        for count in (600, 6000) if tiers.AT_NIGHT else (100,):
+        for count in (100, 300 * SCALE):
             before = log_bytes_of(self.nodes.ensemble)
             for number in range(count):
                 self.calls.finish(self.calls.begin(), commit=number % 10 != 0)
@@ -152,7 +151,7 @@ class RollTest(SystemTest):
         self.assertLessEqual(wait_for(scaled_back, "the roll's end")["epoch"], 5)
 
     def test_commits_one_by_one_share_a_roll(self):
-        for count in (30, 300) if tiers.AT_NIGHT else (30,):
+        for count in (30, 100 * SCALE):
             server = self.server(name=f"data{count}")
             calls, transactions = self.scale_with_open_transactions(server, count)
             for transaction in transactions:
@@ -182,4 +181,4 @@ class RollTest(SystemTest):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

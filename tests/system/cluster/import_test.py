@@ -7,8 +7,8 @@ import os
 import shutil
 import subprocess
 import tarfile
+import unittest
 
-from lib import tiers
 from lib.harness import MILLRACE, PATIENCE_S, Server, run, spawn, wait_for
 from lib.loads import by_key, lines
 from lib.nodes import PORTS, ClusterCase
@@ -89,7 +89,6 @@ class ImportTest(ClusterCase):
         copy = ("--data-dir", self.path("copy"), "--storage-dir", f"{data}/storage", "--http-port", "0")
         self.refused(run("standalone", *copy), 1, "another store")
 
-    @tiers.second
     def test_a_secure_server_keeps_its_users(self):
         data = self.path("data")
         secrets = Secrets(self.path("data/secrets"))
@@ -114,7 +113,6 @@ class ImportTest(ClusterCase):
         self.addCleanup(writer.kill)
         return writer
 
-    @tiers.second
     def test_clients_go_on_after_an_import_that_was_killed_at_every_step(self):
         nodes = self.cluster(count=2, storage=f"file:{self.path('storage')}")
         data = self.path("data")
@@ -185,4 +183,4 @@ class ImportTest(ClusterCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

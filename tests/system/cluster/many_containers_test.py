@@ -1,13 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Many containers on nodes with three event loops each. CONTAINERS sets their number."""
+"""Many containers on nodes with three event loops each."""
 
-import os
 import unittest
 
+from lib import SCALE
 from lib.harness import THREE_LOOPS
 from lib.nodes import ClusterCase
 
-CONTAINERS = int(os.environ.get("CONTAINERS", "128"))
+CONTAINERS = min(128 * SCALE, 1024)
 
 
 class ManyContainersTest(ClusterCase):

@@ -5,8 +5,8 @@ import glob
 import itertools
 import json
 import shutil
+import unittest
 
-from lib import tiers
 from lib.harness import run, wait_for
 from lib.loads import by_key, lines
 from lib.nodes import ClusterCase
@@ -125,7 +125,6 @@ class RecoverTest(ClusterCase):
         self.assertEqual(self.cli("schema", "show", "s/plain"), b'"string"\n')
         self.cli("schema", "register", "s/plain", "-", stdin=b'"bytes"')
 
-    @tiers.second
     def test_a_segment_with_past_writers_comes_back_beside_a_topic(self):
         self.written = {}
         options = ("--containers", "1", "--tiering-age-max-seconds", "1")
@@ -146,7 +145,6 @@ class RecoverTest(ClusterCase):
         nodes.start()
         self.check_streams(70)
 
-    @tiers.second
     def test_every_snapshot_has_a_whole_table_checkpoint(self):
         lost = self.nodes = self.cluster("--containers", "1", "--tiering-age-max-seconds", "1", count=2, name="lost")
         lost.start()
@@ -174,4 +172,4 @@ class RecoverTest(ClusterCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

@@ -13,7 +13,7 @@ import time
 import unittest
 from pathlib import Path
 
-from lib import tiers
+from lib import SCALE
 from lib.harness import run, wait_for
 from lib.nodes import ClusterCase
 from lib.remedies import DIVISION
@@ -116,12 +116,10 @@ class RepairTest(ClusterCase):
         nodes.restart(2)
         self.write()
         self.expect_events()
-        if tiers.AT_NIGHT:
-            self.wait_for_copies()
-            nodes.kill(1)
-            self.expect_events()
+        self.wait_for_copies()
+        nodes.kill(1)
+        self.expect_events()
 
-    @tiers.second
     def test_a_rolled_back_disk_does_not_cut_the_log(self):
         self.prepare(containers=1)
         nodes = self.start()
@@ -163,7 +161,6 @@ class RepairTest(ClusterCase):
         self.assertEqual(sum(node["containers"] for node in status["nodes"]), 0)
         return status
 
-    @tiers.second
     def test_one_command_accepts_the_risk_when_all_disks_are_copied(self):
         self.copy_all_disks_after_a_crash()
         self.nodes.wait_for_status(
@@ -216,9 +213,8 @@ class RepairTest(ClusterCase):
         self.expect_events()
         self.assertEqual(self.done(nodes.run("table", "get", TABLE, "key")).out.strip(), b"new")
         self.write()
-        if tiers.AT_NIGHT:
-            self.done(nodes.run("cluster", "wait-healthy"))
-            nodes.kill(3)
+        self.done(nodes.run("cluster", "wait-healthy"))
+        nodes.kill(3)
         self.expect_events()
 
     def remove(self, *numbers):
@@ -229,7 +225,6 @@ class RepairTest(ClusterCase):
         for number in numbers:
             self.done(self.nodes.run("cluster", "remove", str(number)))
 
-    @tiers.second
     def test_the_third_disk_brings_all_events_back_after_two_are_replaced(self):
         nodes = self.lose_two_disks()
         self.replace(1)
@@ -237,7 +232,6 @@ class RepairTest(ClusterCase):
         nodes.launch(3)
         self.accept_the_loss([1, 2, 3])
 
-    @tiers.night
     def test_the_third_disk_brings_all_events_back_after_two_nodes_are_removed(self):
         nodes = self.lose_two_disks()
         for number in (4, 5):
@@ -247,7 +241,6 @@ class RepairTest(ClusterCase):
         self.remove(1, 2)
         self.accept_the_loss([3, 4, 5])
 
-    @tiers.night
     def test_the_third_disk_brings_all_events_back_after_one_is_replaced_and_one_removed(self):
         nodes = self.lose_two_disks()
         self.replace(1)
@@ -257,7 +250,6 @@ class RepairTest(ClusterCase):
         self.remove(2)
         self.accept_the_loss([1, 3, 4])
 
-    @tiers.night
     def test_the_operator_accepts_the_loss_when_all_disks_are_rolled_back(self):
         status = self.copy_all_disks_after_a_crash()
         nodes = self.nodes
@@ -267,7 +259,6 @@ class RepairTest(ClusterCase):
             nodes.launch(number)
         self.expect_events()
 
-    @tiers.night
     def test_only_one_of_a_directory_and_its_copy_runs(self):
         self.prepare()
         nodes = self.start()
@@ -289,13 +280,12 @@ class RepairTest(ClusterCase):
         self.wait_for_copies()
         self.expect_events()
 
-    @tiers.night
     def test_copies_return_after_a_node_is_gone_but_not_while_storage_is_away(self):
         self.prepare(count=4, containers=8)
         nodes = self.start()
         storage = nodes.storage.removeprefix("file:")
         os.rename(storage, storage + ".away")
-        self.write(int(os.environ.get("REPAIR_MIB", 8)) * 16, MIB // 16)
+        self.write(8 * SCALE * 16, MIB // 16)
         nodes.kill(4)
         nodes.wait_for_status(
             lambda status: any("long-term storage" in troubles(status, one).get("copies", "") for one in (1, 2, 3)),
@@ -309,7 +299,6 @@ class RepairTest(ClusterCase):
         self.write()
         self.expect_events()
 
-    @tiers.night
     def test_a_restored_zookeeper_is_refused(self):
         self.prepare()
         nodes = self.start()
@@ -332,7 +321,6 @@ class RepairTest(ClusterCase):
         nodes.start()
         self.expect_events()
 
-    @tiers.second
     @unittest.skipUnless(os.geteuid() == 0, "needs root to mount a file system")
     def test_a_node_with_a_full_disk_steps_aside_and_returns(self):
         nodes = self.prepare("--journal-file-bytes", "8MiB")
@@ -360,7 +348,6 @@ class RepairTest(ClusterCase):
         self.write()
         self.expect_events()
 
-    @tiers.night
     @unittest.skipUnless(os.environ.get("SLOW_DISK"), "SLOW_DISK names no library that makes disks slow")
     def test_appends_do_not_wait_for_a_slow_disk(self):
         nodes = self.prepare()
@@ -399,4 +386,4 @@ class RepairTest(ClusterCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

@@ -10,8 +10,8 @@ import json
 import os
 import signal
 import subprocess
+import unittest
 
-from lib import tiers
 from lib.harness import PATIENCE_S, spawn, succeed, wait_for
 from lib.kafka import Program
 from lib.nodes import ClusterCase
@@ -149,4 +149,4 @@ class StateTest(ClusterCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

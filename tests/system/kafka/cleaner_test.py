@@ -8,7 +8,6 @@ import subprocess
 import time
 import unittest
 
-from lib import tiers
 from lib.erasure import files_with
 from lib.harness import connect, run, wait_for
 from lib.java_cases import JavaCases
@@ -76,7 +75,6 @@ class ErasureTest(KafkaCase):
             self.cli(*truncate, "tail")
         self.assertEqual(self.consume("keyed"), b"")
 
-    @tiers.second
     def test_a_time_among_the_cleaned_records_of_a_later_segment_leaves_them_to_all(self):
         def next_time():
             """The time index counts whole seconds."""
@@ -108,7 +106,6 @@ class ErasureTest(KafkaCase):
         self.cli(*truncate, behind)
         expect(b"newest\n")
 
-    @tiers.second
     def test_a_truncation_leaves_the_cleaned_records_of_each_parallel_segment_to_all(self):
         self.kafka_server(*SMALL)
         self.create_topic("keyed", 1)
@@ -126,7 +123,6 @@ class ErasureTest(KafkaCase):
         for values in (kcat(self.brokers, "-C", "-t", "keyed", "-e"), self.cli("read", "kafka/keyed")):
             self.assertCountEqual(map(int, values.split()), range(30))
 
-    @tiers.second
     def test_cleaned_records_do_not_expire_in_a_sealed_topic(self):
         # Retention begins only with the restart, so that a slow seal still finds the record.
         server = self.kafka_server(*SMALL, "--retention-period-seconds", "86400")
@@ -143,7 +139,6 @@ class ErasureTest(KafkaCase):
         self.cli("storage", "erase")
         self.assertEqual(self.consume("sealed"), b"0 ann kept\n")
 
-    @tiers.second
     def test_the_advice_for_compacting_a_scaled_topic_works(self):
         self.kafka_server(*SMALL)
         self.create_topic("keyed", 1)
@@ -179,7 +174,6 @@ class ErasureTest(KafkaCase):
         found += [self.compression_at(topic, 1) for topic in ("cut", "keyed")]
         self.assertEqual(found, [GZIP] * 3)
 
-    @tiers.second
     def test_records_go_by_themselves_even_across_a_restart(self):
         self.delete()
         self.running.kill()
@@ -189,7 +183,6 @@ class ErasureTest(KafkaCase):
         self.check_kept()
 
 
-@tiers.second
 @unittest.skipUnless(shutil.which("mvn") and shutil.which("java"), "needs Java and Maven")
 class PravegaTest(JavaCases, KafkaCase):
     def controller_uri(self):
@@ -202,4 +195,4 @@ class PravegaTest(JavaCases, KafkaCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

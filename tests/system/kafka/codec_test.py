@@ -8,10 +8,10 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from lib import ROOT, tiers
+from lib import ROOT, SCALE
 
 PEER = os.environ.get("KAFKA_CODEC_PEER", ROOT / "build/release/tests/system/millrace_kafka_codec_peer")
-ROUNDS = 500 if tiers.AT_NIGHT else 12
+ROUNDS = 12 * SCALE
 
 
 def versions_of_the_codec():
@@ -44,7 +44,6 @@ class CodecTest(unittest.TestCase):
         lacking += [f"{verb}Acls 0" for verb in ("Describe", "Create", "Delete")]
         self.compare("kafka-java", [*lacking, "DescribeConfigs 0", "AlterReplicaLogDirs 0", "DescribeLogDirs 0"])
 
-    @tiers.second
     def test_the_client_with_all_old_versions_agrees(self):
         # Of the later calls, this client has only drafts, or schemas that omit whether a struct may be null.
         self.compare("kafka-java3", lacking=["DescribeGroups 6"], last_key=66, last_code=127)
@@ -57,4 +56,4 @@ class CodecTest(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

@@ -2,8 +2,8 @@
 """A mirror copies topics that have a limit on their size, and the copies then apply it."""
 
 import os
+import unittest
 
-from lib import tiers
 from lib.harness import run
 from lib.topic_mirror import Side
 from lib.topic_retention import RetentionCase, consumed, send_settings_back, shrunk, values, write
@@ -68,4 +68,4 @@ class CopiedSizesTest(RetentionCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

@@ -3,9 +3,9 @@
 
 import json
 import subprocess
+import unittest
 import urllib.request
 
-from lib import tiers
 from lib.erasure import files_with
 from lib.harness import PATIENCE_S, run, spawn
 from lib.raw_frames import Connection, Refused
@@ -28,7 +28,6 @@ class DeletionTest(RetentionCase):
         self.cli("storage", "erase")
         self.assertEqual(files_with([b"secret-"], self.running.directory), set())
 
-    @tiers.second
     def test_a_deletion_reaches_the_records_that_retention_leaves_to_pravegas_readers(self) -> None:
         self.side.create("t", 1)
         overlap(self.side, "t")
@@ -132,7 +131,6 @@ class DeletionTest(RetentionCase):
         self.assert_holds("t", values(range(first, 1000), 10))
         self.assertCountEqual(self.events("t", "--from", json.loads(done.out)["head"]), self.events("t"))
 
-    @tiers.second
     def test_a_time_takes_cleaned_records_only_if_all_are_older(self) -> None:
         self.side.create("t", 1, {"cleanup.policy": "compact,delete"})
         times = []
@@ -148,7 +146,6 @@ class DeletionTest(RetentionCase):
         self.cli("stream", "truncate", "shop/t", "--at", times[1])
         self.assert_holds("t", [b"newest"])
 
-    @tiers.second
     def test_a_cut_keeps_a_later_commit_for_all_readers_also_after_a_cleaning(self) -> None:
         self.side.create("t", 1, {"cleanup.policy": "compact,delete"})
         producer = begin(self.side, "late")
@@ -160,7 +157,6 @@ class DeletionTest(RetentionCase):
         self.cli("storage", "erase")
         self.assert_holds("t", values(range(3)))
 
-    @tiers.night
     def test_delete_records_is_exact_in_a_prelude_that_has_scaled(self) -> None:
         self.cli("stream", "create", "shop/t", "--segments", 2)
         scales = (
@@ -181,4 +177,4 @@ class DeletionTest(RetentionCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

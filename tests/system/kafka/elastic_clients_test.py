@@ -11,7 +11,7 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
-from lib import ROOT, tiers
+from lib import ROOT
 from lib.harness import MILLRACE
 from lib.java_cases import JavaCases
 from lib.kafka import NO_DELAY, KafkaCase, java, leaders, output_of
@@ -25,7 +25,6 @@ from lib.releases import files_of_releases, unpack
 QUICK_SCALES = ("--scaling-window-seconds", "1")
 
 
-@tiers.night
 class ReleasedStreamsTest(KafkaCase):
     """A Java group commits inside the prelude, and a new member goes on after a restart of the servers."""
 
@@ -99,7 +98,6 @@ class PravegaPythonTest(KafkaCase):
         self.assertNotRegex(Path(server.log_path).read_text(), r"(?m)^\S+ error ")
 
 
-@tiers.night
 @needs_zookeeper
 class ClusterTest(ClientCase):
     BATCH = 8
@@ -206,4 +204,4 @@ class ClusterTest(ClientCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

@@ -8,12 +8,12 @@ import shutil
 import subprocess
 import threading
 import time
+import unittest
 from pathlib import Path
 
 from confluent_kafka import OFFSET_BEGINNING, OFFSET_END, Consumer, KafkaError, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewPartitions
 
-from lib import tiers
 from lib.harness import MILLRACE, PATIENCE_S, run, wait_for
 from lib.http_events import Stream
 from lib.kafka import KafkaCase, kcat
@@ -70,7 +70,6 @@ class ElasticCase(KafkaCase):
 
 
 class ConversionTest(ElasticCase):
-    @tiers.second
     def test_the_streams_of_all_releases_become_topics(self):
         for archive in files_of_releases("streams.tar.xz") + files_of_releases("standalone.tar.xz"):
             with self.subTest(archive):
@@ -135,7 +134,6 @@ class ConversionTest(ElasticCase):
             done = self.cli("group", "reset", "kafka/g", "--kafka", "--to", to, "--stream", "web")
             self.assertIn(f"is {partition['end_offset'] - first}".encode(), done.replace(b",", b""))
 
-    @tiers.night
     @needs_zookeeper
     def test_a_lost_cluster_comes_back_with_its_preludes_and_later_scales(self):
         lost = self.kafka_cluster(*TIER_SOON, count=2, name="lost")
@@ -179,7 +177,6 @@ class ConversionTest(ElasticCase):
             self.assert_each_key_in_order(kcat(self.brokers, "-C", "-t", stream, "-e").splitlines(), 500)
             self.assert_each_key_in_order(self.cli("read", f"kafka/{stream}").splitlines(), 500)
 
-    @tiers.second
     @needs_zookeeper
     def test_a_cluster_reads_the_prelude_from_all_its_nodes(self):
         self.kafka_cluster()
@@ -329,4 +326,4 @@ class KeyOrderTest(ElasticCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

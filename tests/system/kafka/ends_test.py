@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Clients reach the end of a partition whose last offsets have lost their records, and get each record once."""
 
-from lib import tiers
+import unittest
+
 from lib.harness import wait_for
 from lib.partition_readers import Reading, all_readers
 from lib.topic_mirror import Side, TwoSides
@@ -11,7 +12,6 @@ COMPACTED = {"cleanup.policy": "compact", "delete.retention.ms": "0"}
 SHOW_MARKERS = ("kafka-go", "kafka-python")
 
 
-@tiers.night
 class EndsTest(TwoSides):
     def transact(self, side: Side, topic: str, *commits: bool) -> None:
         """Each transaction takes four offsets."""
@@ -51,4 +51,4 @@ class EndsTest(TwoSides):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Three nodes serve a large estate, while topics come and go and the nodes restart in turn.
 
-ESTATE_TOPICS sets the size: 2,000 topics of ten partitions come with 1,000 clients and 5,000 groups.
-ESTATE_LOOPS sets the nodes' event loops, and ESTATE_MEMORY_MIB the limit of each one's control group.
+With TEST_SCALE=10, 2,000 topics of ten partitions come with 1,000 clients and 5,000 groups.
+ESTATE_MEMORY_MIB puts each node into a control group with that limit.
 """
 
 import contextlib
@@ -18,13 +18,13 @@ from pathlib import Path
 
 from confluent_kafka.admin import NewTopic
 
+from lib import SCALE
 from lib.estate import PARTITIONS, EstateCase, finish, repeating
 from lib.harness import PATIENCE_S, connect, wait_for
 from lib.nodes import NUMBERS, needs_zookeeper
 
-SIZE = int(os.environ.get("ESTATE_TOPICS", "20"))
+SIZE = 200 * SCALE
 MEMORY_MIB = int(os.environ.get("ESTATE_MEMORY_MIB", "0"))
-LOOPS = ("--event-loops", os.environ["ESTATE_LOOPS"]) if "ESTATE_LOOPS" in os.environ else ()
 CLIENTS = SIZE // 2
 # Metadata of version 1, for all topics.
 LIST_TOPICS = struct.pack(">ihhihi", 14, 3, 1, 0, -1, -1)
@@ -76,7 +76,7 @@ class EstateTest(EstateCase):
         return float(sum(self.nodes.metric(number, "millrace_groups_lag_records") for number in NUMBERS))
 
     def test_no_record_is_lost_and_no_node_is_evicted(self) -> None:
-        self.start_nodes(*LOOPS, memory_mib=MEMORY_MIB)
+        self.start_nodes("--event-loops", "15", memory_mib=MEMORY_MIB)
         self.create_estate(SIZE)
         with repeating(self.check_records) as check_reader:
 

@@ -5,11 +5,11 @@ import collections
 import json
 import re
 import signal
+import unittest
 from types import MappingProxyType
 
 from confluent_kafka import ConsumerGroupTopicPartitions
 
-from lib import tiers
 from lib.harness import PATIENCE_S, wait_for
 from lib.kafka import NO_DELAY, TOOLS, java
 from lib.kafka_clients import ClientCase, Feeder, named, number_of, place_of, read_log
@@ -271,10 +271,9 @@ class FailoverTest(ClientCase):
         self.assertEqual([flow.rebalances() for flow in calm], before, "the faults have caused a rebalance")
 
         self.each(lambda flow: flow.join(SHORT_SESSION), Flow.wait_until_shared, Flow.kill_newest)
-        if tiers.AT_NIGHT:
-            # The next coordinator must notice the killed member.
-            self.nodes.start(*set(NUMBERS) - set(self.nodes.running()))
-            self.kill_node(self.coordinator_of(flows[-1]))
+        # The next coordinator must notice the killed member.
+        self.nodes.start(*set(NUMBERS) - set(self.nodes.running()))
+        self.kill_node(self.coordinator_of(flows[-1]))
         self.each(Flow.leave)
         self.settle()
         self.each(Flow.finish)
@@ -283,12 +282,10 @@ class FailoverTest(ClientCase):
         idempotent = Flow(self, "confluent", {"enable.idempotence": True})
         self.run_faults(VerifiableFlow(self, "java4"), KcatFlow(self, "kcat"), idempotent)
 
-    @tiers.night
     def test_a_cooperative_java_3_sarama_and_kafkajs(self):
         cooperative = {"partition.assignment.strategy": "org.apache.kafka.clients.consumer.CooperativeStickyAssignor"}
         self.run_faults(VerifiableFlow(self, "java3", cooperative), Flow(self, "sarama"), Flow(self, "kafkajs"))
 
-    @tiers.night
     def test_a_static_member_returns_to_a_new_coordinator_without_a_rebalance(self):
         flow = VerifiableFlow(self, "java4", {"session.timeout.ms": 2000 * PATIENCE_S})
         self.flows = [flow]
@@ -305,4 +302,4 @@ class FailoverTest(ClientCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

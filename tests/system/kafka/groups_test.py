@@ -3,8 +3,8 @@
 
 import json
 import struct
+import unittest
 
-from lib import tiers
 from lib.browser import Browser
 from lib.harness import PATIENCE_S, THREE_LOOPS, connect, run, succeed, wait_for
 from lib.kafka import KafkaCase, kcat
@@ -101,7 +101,6 @@ class StandaloneTest(KafkaCase):
         self.assertEqual(server.terminate(), 0)
         self.done(run("admin", "verify", self.path("data")))
 
-    @tiers.second
     def test_health_names_groups_whose_state_is_lost(self):
         server = self.kafka_server(*AT_ONCE)
         produce(self.brokers, range(5))
@@ -110,7 +109,6 @@ class StandaloneTest(KafkaCase):
         server.lose_first_object("#internal kafka-groups")
         wait_for(lambda: "Kafka's groups: the groups" in server.get("/health")[1], "the reason", pause_s=0.5)
 
-    @tiers.second
     def test_a_deleted_scope_leaves_no_group(self):
         server = self.kafka_server(*AT_ONCE)
         produce(self.brokers, range(5))
@@ -120,7 +118,6 @@ class StandaloneTest(KafkaCase):
         rest("deleteScope", status=204, scope="kafka")
         self.assertEqual(rest("searchKafkaGroups")["total"], 0)
 
-    @tiers.second
     def test_the_console_shows_resets_and_deletes_a_group(self):
         server = self.kafka_server(*AT_ONCE)
         produce(self.brokers, range(5))
@@ -142,7 +139,6 @@ class StandaloneTest(KafkaCase):
         self.assertEqual(describe(server.controller, "a/<b>?"), {})
 
 
-@tiers.second
 class SecurityTest(KafkaCase):
     def test_a_user_sees_only_the_groups_of_its_rules(self):
         self.secrets = Secrets(self.path("secrets"))
@@ -177,7 +173,6 @@ class SecurityTest(KafkaCase):
         self.assertIn("every topic", eve("getKafkaGroup", None, 403, scope="kafka", group="g", tail="true")["message"])
 
 
-@tiers.second
 @needs_zookeeper
 class ClusterTest(KafkaCase):
     def test_an_import_and_a_recovery_keep_the_offsets(self):
@@ -250,4 +245,4 @@ class ClusterTest(KafkaCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

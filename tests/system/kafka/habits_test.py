@@ -2,11 +2,11 @@
 """What people bring from Kafka works: names of topics, lines of kcat, defaults of brokers, and monitors."""
 
 import json
+import unittest
 from pathlib import Path
 
 from confluent_kafka.admin import NewTopic
 
-from lib import tiers
 from lib.harness import run, wait_for
 from lib.kafka import KafkaCase, kcat
 from lib.nodes import needs_zookeeper
@@ -57,7 +57,6 @@ class HabitsTest(KafkaCase):
         self.assertEqual(described["topic"]["without_effect"], ["segment.ms"])
         self.assertRegex(Path(server.log_path).read_text(), "does not apply in full.*segment.ms")
 
-    @tiers.night
     def test_a_write_limit_doubles_and_reorders_nothing(self) -> None:
         """The producer sends all at once, and would give up on most requests. Its timeouts are a tenth of the usual."""
         Path(self.path("limits")).write_text("* write=300KB/s\n")
@@ -74,7 +73,6 @@ class HabitsTest(KafkaCase):
         self.assertEqual(side.bounds("t"), [(0, 6000)])
         self.assertTrue([int(one.value) for one in side.read("t")[0]] == list(range(6000)), "the order has changed")
 
-    @tiers.second
     @needs_zookeeper
     def test_replicas_in_sync_follow_the_nodes(self) -> None:
         cluster = self.kafka_cluster()
@@ -97,4 +95,4 @@ class HabitsTest(KafkaCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

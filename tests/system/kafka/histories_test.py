@@ -1,14 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
 """A real Kafka broker and Millrace live through the same histories, and four clients must see the same in both.
 
-MILLRACE_SEEDS sets the number of histories, and MILLRACE_SEED replays one.
+MILLRACE_SEED replays one history.
 """
 
 import base64
 import os
+import unittest
 from typing import Any
 
-from lib import tiers
+from lib import SCALE
 from lib.kafka import NO_DELAY, KafkaCase
 from lib.partition_readers import Answer, Reader, Reading, all_readers
 from lib.topic_histories import History, Subject
@@ -109,7 +110,6 @@ class Trial:
             self.compare(what, [comparable(one, history.cleaned.get(partition, 0)) for one in answers])
 
 
-@tiers.night
 class HistoriesTest(KafkaCase):
     def test_clients_see_the_same_after_each_step(self) -> None:
         kafka = Side(self.real_broker(PROMPT_BROKER | SMALL_BROKER))
@@ -122,7 +122,7 @@ class HistoriesTest(KafkaCase):
     def check_seeds(self, kafka: Side, ours: Side) -> None:
         readers = self.enterContext(all_readers())
         first = int(os.environ.get("MILLRACE_SEED", "1"))
-        count = int(os.environ.get("MILLRACE_SEEDS", "1" if "MILLRACE_SEED" in os.environ else "6"))
+        count = 1 if "MILLRACE_SEED" in os.environ else 6 * SCALE
         for seed in range(first, first + count):
             topic = f"history-{seed}"
             subjects = [Subject(kafka, topic, lambda: None), Subject(ours, topic, lambda: self.cli("storage", "erase"))]
@@ -139,4 +139,4 @@ class HistoriesTest(KafkaCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

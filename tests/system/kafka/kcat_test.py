@@ -3,9 +3,9 @@
 
 import re
 import struct
+import unittest
 from pathlib import Path
 
-from lib import tiers
 from lib.harness import PATIENCE_S, THREE_LOOPS, connect, reserve_port, run, wait_for
 from lib.kafka import KafkaCase, kcat, leaders
 from lib.kafka_wire import batch, record
@@ -142,7 +142,6 @@ class SecurityTest(KafkaCase):
             wait_for(lambda: not call(3, struct.pack(">i", 0)), "a request that ends the connection", pause_s=0.2)
 
 
-@tiers.second
 @needs_zookeeper
 class ClusterTest(KafkaCase):
     def test_the_partitions_of_a_lost_node_stay_readable_and_writable(self):
@@ -163,4 +162,4 @@ def by_key(lines):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

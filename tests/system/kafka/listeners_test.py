@@ -4,8 +4,8 @@
 import json
 import os
 import struct
+import unittest
 
-from lib import tiers
 from lib.harness import MILLRACE, THREE_LOOPS, Server, connect, reserve_port, run, wait_for
 from lib.kafka import KAFKA_PORT, KafkaCase, kcat, leaders
 from lib.nodes import Nodes, needs_zookeeper
@@ -89,7 +89,6 @@ class StandaloneTest(KafkaCase):
             self.assertIn(right, advice_at(server, address, secrets))
 
 
-@tiers.second
 @needs_zookeeper
 class ClusterTest(KafkaCase):
     def test_nodes_gain_a_listener_one_by_one(self) -> None:
@@ -126,4 +125,4 @@ class ClusterTest(KafkaCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

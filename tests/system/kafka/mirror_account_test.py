@@ -4,11 +4,11 @@
 import signal
 import socket
 import struct
+import unittest
 
 from confluent_kafka import Producer
 from confluent_kafka.admin import ConfigResource, ConfigSource
 
-from lib import tiers
 from lib.harness import PATIENCE_S, run
 from lib.topic_mirror import Side, TwoSides, numbered
 
@@ -53,9 +53,7 @@ class AccountCase(TwoSides):
         return producer
 
 
-@tiers.second
 class AccountTest(AccountCase):
-    @tiers.first
     def test_a_dry_run_lists_what_the_finish_copies(self) -> None:
         self.source.create("orders", 1, {"retention.ms": "86400000"})
         self.at_source("stream", "create", "kafka/ours", "--partitions", "1", "--hash", "millrace")
@@ -143,7 +141,6 @@ class AccountTest(AccountCase):
         self.refused(run(*mirror, controller=self.controller), 1, "Programs may be using it")
 
 
-@tiers.second
 class DefaultsTest(TwoSides):
     source_options = ("--kafka-topic-defaults", "retention.ms=7000000 max.message.bytes=2000000")
 
@@ -164,4 +161,4 @@ class DefaultsTest(TwoSides):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

@@ -7,8 +7,8 @@ These cases sleep, because the time itself must pass.
 import os
 import signal
 import time
+import unittest
 
-from lib import tiers
 from lib.harness import PATIENCE_S
 from lib.topic_mirror import Side, TwoSides, numbered
 
@@ -17,7 +17,6 @@ TOMBSTONE_LIFE_MIN_S = 10  # the shortest life that the mirror assumes
 SETTINGS_EVERY_S = 10
 
 
-@tiers.night
 class GapTest(TwoSides):
     # Retention would move the source's start, and these gaps must come from its cleaner alone.
     source_options = ("--retention-period-seconds", "24h")
@@ -130,4 +129,4 @@ class GapTest(TwoSides):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

@@ -6,13 +6,13 @@ import ctypes
 import json
 import threading
 import time
+import unittest
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 import confluent_kafka
 from confluent_kafka.admin import ScramCredentialInfo, ScramMechanism, UserScramCredentialUpsertion
 
-from lib import tiers
 from lib.harness import reserve_port
 from lib.kafka_wire import Peer, Translator
 from lib.topic_mirror import Side, TopicMirrorCase, numbered
@@ -36,7 +36,6 @@ class Provider(BaseHTTPRequestHandler):
         self.wfile.write(json.dumps({"access_token": token} if is_ann else {"error": "invalid_client"}).encode())
 
 
-@tiers.night
 class Kafka4Test(TopicMirrorCase):
     def test_logins_and_groups(self) -> None:
         """The parts share one broker, because its start takes longer than they do."""
@@ -119,4 +118,4 @@ class Kafka4Test(TopicMirrorCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

@@ -6,11 +6,12 @@ import os
 import re
 import shutil
 import signal
+import unittest
 from pathlib import Path
 
 from confluent_kafka.admin import NewPartitions
 
-from lib import ROOT, tiers
+from lib import ROOT
 from lib.harness import MILLRACE, PATIENCE_S, run, wait_for
 from lib.kafka import NO_DELAY, output_of
 from lib.nodes import Nodes, needs_zookeeper
@@ -79,7 +80,6 @@ class CopyTest(TwoSides):
     def refusal(self):
         return run("write", "shop/web.orders", controller=self.controller, stdin=b"x\n").err
 
-    @tiers.second
     def test_it_follows_topics_partitions_truncations_settings_and_groups(self):
         source, target = self.source, self.target
         mirror = self.mirror()
@@ -104,7 +104,6 @@ class CopyTest(TwoSides):
         self.assertEqual(target.setting("orders", "retention.bytes"), "7000000")
         self.assertEqual(len(self.cli("read", "shop/orders").splitlines()), 25)
 
-    @tiers.second
     def test_a_copy_cleans_no_record_that_its_source_got_after_compaction_ended(self):
         mirror = self.copy_orders({"cleanup.policy": "compact"})
         self.source.change("orders", "cleanup.policy", "delete")
@@ -113,20 +112,17 @@ class CopyTest(TwoSides):
         self.cli("storage", "erase")
         self.assertEqual([one.value for one in self.target.read("orders")[0][-2:]], [b"first", b"second"])
 
-    @tiers.second
     def test_a_compacted_copy_with_records_grows_with_its_source(self):
         mirror = self.copy_orders({"cleanup.policy": "compact"})
         self.source.admin.create_partitions([NewPartitions("orders", 5)])["orders"].result()
         mirror.wait_for(lambda: self.target.partitions("orders") == 5, "the new partitions")
 
-    @tiers.second
     def test_a_finish_that_overtakes_the_renewal_of_a_note_stops_no_copy(self):
         mirror = self.copy_orders({"cleanup.policy": "compact", "delete.retention.ms": "10000"})
         self.done(self.run_mirror("--finish"))
         mirror.finish()
         self.assertEqual(self.target.read("orders"), self.copied)
 
-    @tiers.second
     def test_a_stream_that_became_a_topic_keeps_its_sparse_offsets(self):
         for command, events in (
             (("scope", "create", "kafka"), b""),
@@ -146,7 +142,6 @@ class CopyTest(TwoSides):
         )
         self.assertEqual((found, sum(map(len, found))), (wanted, 310))
 
-    @tiers.night
     def test_a_thousand_partitions_need_little_memory(self):
         self.source.create("wide", 1000)
         for _ in range(10):
@@ -167,9 +162,7 @@ class CopyTest(TwoSides):
         self.assertLess(max(peaks), 300 * 1024)
 
 
-@tiers.second
 class StopTest(TwoSides):
-    @tiers.first
     def test_a_topic_that_is_made_anew_never_reaches_the_copy(self):
         mirror = self.copy_orders()
         mirror.process.send_signal(signal.SIGSTOP)
@@ -364,7 +357,6 @@ class RegistryTest(TwoSides):
         )
         self.assertEqual(self.new("registerSchema", body_of('"int"'), **own)["version"], 3)
 
-    @tiers.second
     def test_a_second_finish_notices_newer_schemas(self):
         self.register(record(("id", "long")))
         finish = ("mirror", "--registry", self.url, "--into", "shop", "--finish")
@@ -373,7 +365,6 @@ class RegistryTest(TwoSides):
         self.register('"int"', "payments-value")
         self.refused(run(*finish, controller=self.controller), 1, "lacks version 1 of 'payments-value'")
 
-    @tiers.second
     def test_a_clash_prevents_the_finish(self):
         taken = self.register(record(("id", "long")))
         self.cli("scope", "create", "shop")
@@ -386,7 +377,6 @@ class RegistryTest(TwoSides):
         self.assertEqual(self.new("getRegistryMode", scope="shop"), {"mode": "READWRITE"})
 
 
-@tiers.second
 @needs_zookeeper
 class RecoveryTest(TopicMirrorCase):
     def test_a_recovered_copy_can_be_finished(self):
@@ -420,7 +410,6 @@ class RecoveryTest(TopicMirrorCase):
         self.assertEqual(self.target.write("orders", numbered([20])), [])
 
 
-@tiers.night
 @needs_zookeeper
 class SourceFailoverTest(TopicMirrorCase):
     def test_it_follows_leaders_and_coordinators_that_move(self):
@@ -446,7 +435,6 @@ class SourceFailoverTest(TopicMirrorCase):
         self.assertEqual(self.target.read("orders"), self.source.read("orders"))
 
 
-@tiers.second
 class LoginTest(TopicMirrorCase):
     def test_it_logs_in_to_both_sides(self):
         self.secrets = secrets = Secrets(self.path("secrets"))
@@ -493,4 +481,4 @@ class LoginTest(TopicMirrorCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

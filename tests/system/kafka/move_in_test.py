@@ -5,12 +5,13 @@ import os
 import random
 import re
 import signal
+import unittest
 from pathlib import Path
 
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import NewPartitions
 
-from lib import ROOT, tiers
+from lib import ROOT
 from lib.harness import PATIENCE_S, wait_for
 from lib.kafka import JAVA, NO_DELAY, QUIET
 from lib.kafka_programs import Feeder, jars, newest
@@ -20,7 +21,6 @@ from lib.topic_mirror import Side, TopicMirrorCase, drain, numbered, stored
 CLEANS_AT_ONCE = {"cleanup.policy": "compact", "segment.ms": "200", "min.cleanable.dirty.ratio": "0.01"}
 
 
-@tiers.night
 class MoveInTest(TopicMirrorCase):
     def setUp(self):
         super().setUp()
@@ -171,4 +171,4 @@ class MoveInTest(TopicMirrorCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

@@ -4,8 +4,9 @@
 import base64
 import json
 import re
+import unittest
 
-from lib import ROOT, tiers
+from lib import ROOT
 from lib.kafka import NO_DELAY, KafkaCase
 from lib.kafka_questions import QUESTIONS
 from lib.kafka_roster_questions import about_rosters
@@ -92,7 +93,6 @@ def listed_differences():
     return {name: (kafka, millrace) for names, kafka, millrace in rows for name in names.split("; ")}
 
 
-@tiers.night
 class OracleTest(KafkaCase):
     maxDiff = None
 
@@ -109,4 +109,4 @@ class OracleTest(KafkaCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

@@ -5,10 +5,10 @@ import base64
 import json
 import random
 import time
+import unittest
 
 from confluent_kafka import Producer
 
-from lib import tiers
 from lib.harness import MILLRACE, PATIENCE_S, run, wait_for
 from lib.http_events import Stream
 from lib.kafka import KafkaCase, kcat
@@ -132,7 +132,6 @@ class OurRecordsTest(KafkaCase):
         self.assertEqual(list(map(from_ours, self.read("plain"))), self.log("plain"))
         self.assertTrue(all(before <= record[3] <= time.time() * 1000 for record in self.log("plain")))
 
-    @tiers.second
     def test_a_search_passes_large_headers_in_several_pages(self):
         topic = self.topic("large")
         records = [(b"%d" % (n % 6), b"v%d" % n, [("h", b"x" * 3 * MIB)], n) for n in range(7)]
@@ -147,7 +146,6 @@ class OurRecordsTest(KafkaCase):
         self.assertEqual(from_ours(follower.event()), records[1])
         self.assertIn("15 MiB", topic.append(b"\n" * 20_000, 413, format="lines", key="k" * 1000)["message"])
 
-    @tiers.second
     def test_a_topic_refuses_an_event_that_leaves_no_room_for_its_key(self):
         topic = self.topic("full")
         events = b"".join(size.to_bytes(4, "big") + bytes(size) for size in (8 * MIB - 22, 8 * MIB - 21))
@@ -235,7 +233,6 @@ class OurRecordsTest(KafkaCase):
         self.assertEqual(len(places), len(keys))
         self.assertGreater(len({segment for key, segment in places if key[:1] == b"\xff"}), 4)
 
-    @tiers.second
     def test_our_readers_see_the_committed_records_of_kafkas_transactions(self):
         topic, records = self.topic("orders"), samples(90)
         producer = Producer({"bootstrap.servers": self.brokers, "transactional.id": "t", "compression.type": "lz4"})
@@ -254,4 +251,4 @@ class OurRecordsTest(KafkaCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

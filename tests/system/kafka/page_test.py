@@ -10,7 +10,7 @@ from pathlib import Path
 
 import confluent_kafka
 
-from lib import ROOT, tiers
+from lib import ROOT
 from lib.harness import MILLRACE, PATIENCE_S, reserve_port, wait_for
 from lib.kafka import KafkaCase, output_of
 from lib.pages import section_of
@@ -61,12 +61,11 @@ class PageTest(KafkaCase):
             ", ".join(pinned(pom, r"<version>(\d+\..*)<") for pom in tools),
             confluent_kafka.__version__,
             pinned("tests/system/kafka/sarama/go.mod", r"IBM/sarama v(\S+)"),
-            pinned("scripts/nightly.sh", r"kafkajs@(\S+)"),
+            pinned("scripts/install-tests.sh", r"kafkajs@(\S+)"),
         ]
         for version in versions:
             self.assertIn(f"| {version} |", (ROOT / "docs/use/kafka-programs.md").read_text())
 
-    @tiers.night
     def test_kcat_prints_the_errors_that_troubleshooting_quotes(self) -> None:
         self.secrets = Secrets(self.path("secrets"))
         self.secrets.add_user("ann", "prn::/scope:kafka/stream:orders,READ")

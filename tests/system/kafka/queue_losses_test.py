@@ -6,9 +6,9 @@ import re
 import shutil
 import signal
 import struct
+import unittest
 from pathlib import Path
 
-from lib import tiers
 from lib.harness import connect, run, wait_for
 from lib.kafka import kcat
 from lib.kafka_wire import crc32c
@@ -316,4 +316,4 @@ class LossesTest(QueueCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

@@ -10,12 +10,13 @@ import re
 import signal
 import socket
 import sys
+import unittest
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 from unittest import mock
 
-from lib import ROOT, tiers
+from lib import ROOT
 from lib.bookies import new_address
 from lib.frame_proxy import FrameProxy
 from lib.harness import MILLRACE, run, wait_for
@@ -63,7 +64,6 @@ class HttpTest(WorkersCase):
         self.rest("deleteKafkaGroup", scope="kafka", group="g_1", force="true")
         self.assertIn("group create --share", self.rest("takeRecords", None, 404, **GROUP)["message"])
 
-    @tiers.second
     def test_bad_input_settles_nothing(self) -> None:
         self.start()
         self.write("a")
@@ -94,7 +94,6 @@ class HttpTest(WorkersCase):
         body = json.dumps({"accept": [good], "release": None}).encode()
         self.assertEqual(self.rest("settleRecords", body, **GROUP)["done"], [good])
 
-    @tiers.second
     def test_a_recreated_topic_stays_in_its_group(self) -> None:
         self.start()
         self.assertEqual(self.take(wait=0), [])
@@ -106,7 +105,6 @@ class HttpTest(WorkersCase):
         self.write("a")
         self.assertEqual(self.cli("work", "kafka/g_1", "--until-idle", 0, "--", "cat"), b"a")
 
-    @tiers.second
     def test_a_worker_needs_the_group_and_its_topics(self) -> None:
         self.secrets = Secrets(self.path("secrets"))
         group, topic = "prn::/scope:kafka/reader-group:g_1,READ", "prn::/scope:kafka/stream:jobs,READ"
@@ -122,7 +120,6 @@ class HttpTest(WorkersCase):
             rest("settleRecords", {"accept": [record["receipt"]]}, status, **GROUP)
         self.assertEqual(self.settle("accept", record), "done")
 
-    @tiers.second
     @needs_zookeeper
     def test_any_node_serves_a_worker_and_the_largest_record(self) -> None:
         nodes = self.kafka_cluster("--containers", "3")
@@ -137,7 +134,6 @@ class HttpTest(WorkersCase):
             self.rest = Rest(nodes[number].http)
             self.assertEqual((record["deliveries"], self.settle("release", record)), (number, "done"))
 
-    @tiers.second
     @needs_zookeeper
     def test_a_cluster_in_which_only_one_node_has_a_kafka_port(self) -> None:
         nodes = Nodes(self.path("cluster"), "--containers", "3", "--rebalance-after-seconds", "1")
@@ -171,9 +167,7 @@ class HttpTest(WorkersCase):
         self.assertEqual(self.cli("group", "list", "kafka", "--kafka"), b"")
 
 
-@tiers.second
 class CommandTest(WorkersCase):
-    @tiers.first
     def test_a_status_is_a_verdict_and_no_shell_sees_the_record(self) -> None:
         self.start(*LONG_LOCKS, "--set", "share.delivery.count.limit=2", partitions=3)
         key = "$(touch>x);'`"
@@ -243,7 +237,6 @@ class CommandTest(WorkersCase):
         wait_for(lambda: not child.exists(), "the child's end after a failure")
         wait_for(lambda: not Path(f"/proc/{work.events()[1]['pid']}/cwd").exists(), "the child's end after a success")
 
-    @tiers.night
     def test_a_long_program_keeps_its_lock(self) -> None:
         self.start("--set", "share.record.lock.duration.ms=5000")
         self.write("a")
@@ -411,7 +404,6 @@ class CommandTest(WorkersCase):
                 self.refused(self.attempt(*words.split()), code, part)
 
 
-@tiers.second
 class PageTest(QueueCase):
     def test_the_commands_and_the_program_work(self) -> None:
         host = new_address()
@@ -430,4 +422,4 @@ class PageTest(QueueCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

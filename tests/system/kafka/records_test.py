@@ -4,10 +4,10 @@
 import base64
 import json
 import time
+import unittest
 
 from confluent_kafka import KafkaError, Producer
 
-from lib import tiers
 from lib.harness import PATIENCE_S
 from lib.kafka import NO_DELAY, kcat
 from lib.kafka_clients import COMPRESSIONS, RARE, ClientCase, feed, named, place_of, read_log
@@ -54,7 +54,6 @@ class RecordsTest(ClientCase):
         writers = [("confluent", name) for name in ("none", *COMPRESSIONS)]
         self.exchange([*writers, ("java4", "snappy")], ["java4", "confluent"])
 
-    @tiers.night
     def test_every_client_in_every_compression(self):
         clients = ["java3", "java4", "sarama"]
         # KafkaJS reads only gzip, so it has a test of its own.
@@ -96,14 +95,12 @@ class RecordsTest(ClientCase):
     def test_an_idempotent_python_producer_goes_on_in_a_recreated_topic(self):
         self.outlive_a_topic("confluent", {"enable.idempotence": True})
 
-    @tiers.night
     def test_a_java_producer_goes_on_in_a_recreated_topic(self):
         self.outlive_a_topic("java4", {})
 
-    @tiers.night
     def test_kafkajs(self):
         self.exchange([("kafkajs", "none"), ("kafkajs", "gzip"), ("confluent", "gzip")], ["kafkajs", "confluent"])
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

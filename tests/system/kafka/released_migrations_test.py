@@ -2,11 +2,12 @@
 """The queues, groups, limits, positions and users that 0.6 stored keep their meaning. See tests/released/README.md."""
 
 import json
+import unittest
 import uuid
 
 from confluent_kafka import ShareConsumer
 
-from lib import ROOT, tiers
+from lib import ROOT
 from lib.harness import PATIENCE_S, run, wait_for
 from lib.kafka import NO_DELAY, kcat
 from lib.nodes import needs_zookeeper
@@ -205,7 +206,6 @@ class LimitsTest(LimitsCase):
         self.assert_limits_apply(expected("limits"))
 
 
-@tiers.second
 @needs_zookeeper
 class OldLevelsTest(LimitsCase):
     def test_the_limits_of_level_4_keep_what_they_kept_and_still_apply(self):
@@ -254,4 +254,4 @@ class OldLevelsTest(LimitsCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

@@ -2,19 +2,19 @@
 """The Kafka calls, the users and the unfinished work of released versions go on. See tests/released/README.md."""
 
 import json
+import unittest
 from pathlib import Path
 
-from lib import tiers
 from lib.harness import MILLRACE, PATIENCE_S, Result, Server, run, wait_for
 from lib.kafka import NO_DELAY, KafkaCase, kcat
 from lib.released_kafka import commit_transaction, versions
-from lib.releases import KEEP_OFFSETS, files_of_releases, interface, of_this_tier, unpack
+from lib.releases import KEEP_OFFSETS, files_of_releases, interface, unpack
 from lib.secure import Secrets, write_private
 from lib.topic_mirror import Side, numbered
 
 
 def samples(name: str) -> list[Path]:
-    return list(map(Path, of_this_tier(files_of_releases(name))))
+    return list(map(Path, files_of_releases(name)))
 
 
 class ReleasedTest(KafkaCase):
@@ -37,7 +37,6 @@ class ReleasedTest(KafkaCase):
         for key, oldest, newest in (map(int, line.split()) for line in lines):
             self.assertLessEqual({oldest, newest}, set(now.get(key, ())), f"the call with the key {key}")
 
-    @tiers.second
     def test_one_open_transaction_commits_and_a_new_producer_aborts_the_other(self) -> None:
         for archive in map(Path, files_of_releases("unfinished/transactions.tar.xz")):
             server = self.serve(archive, containers=16)
@@ -57,7 +56,6 @@ class ReleasedTest(KafkaCase):
             self.assertLess(side.committed("replaced", "out")[0][0], 0)
             self.stop_and_verify(server)
 
-    @tiers.both
     def test_copies_of_a_stream_a_topic_and_a_registry_catch_up_and_finish(self) -> None:
         for archive in samples("unfinished/copies.tar.xz"):
             source, theirs = self.serve(archive.with_name("source.tar.xz")), Side(self.brokers)
@@ -109,7 +107,6 @@ class ReleasedTest(KafkaCase):
                 server.start()
             self.stop_and_verify(server)
 
-    @tiers.both
     def test_users_keep_their_passwords_and_permissions(self) -> None:
         self.secrets = secrets = Secrets(self.path("secrets"))
         secrets.passwords = {name: f"sample-{name}" for name in ("root", "owner", "clerk", "biller")}
@@ -167,4 +164,4 @@ class ReleasedTest(KafkaCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

@@ -2,8 +2,8 @@
 """The retention of a topic takes the same records from Kafka's consumers and from stream clients."""
 
 import time
+import unittest
 
-from lib import tiers
 from lib.harness import PATIENCE_S, run, wait_for
 from lib.nodes import needs_zookeeper
 from lib.topic_mirror import Side
@@ -39,7 +39,6 @@ class SizeTest(RetentionCase):
         self.assertEqual([len(one) for one in kept[:2]], [10, 2000])
         self.assertCountEqual(self.events("t"), kept[0] + kept[1] + kept[2])
 
-    @tiers.second
     def test_transactions_scales_cleanings_and_preludes_keep_the_limit(self) -> None:
         side = self.side
         side.create("overlapping", 1, SIZED)
@@ -66,7 +65,6 @@ class SizeTest(RetentionCase):
         self.cli("storage", "erase")
         self.assert_newest(consumed(side, "overlapping"), 240, 190)
 
-    @tiers.second
     def test_a_size_for_the_whole_topic_reaches_cleaned_records(self) -> None:
         side = self.side
         for topic in ("least", "most", "replaced", "open"):
@@ -97,7 +95,6 @@ class SizeTest(RetentionCase):
         self.pass_rounds()
         self.assert_newest(consumed(side, "most", 2), 1600, 220)
 
-    @tiers.second
     def test_released_records_cost_a_subscriber_no_unread_ones(self) -> None:
         topics = {"compacted": "compact,delete", "plain": "delete"}
         for topic, policy in topics.items():
@@ -118,7 +115,6 @@ class SizeTest(RetentionCase):
                 write(self.side, topic, values(range(220, 400)), 1)
                 self.assert_newest(shrunk(self.side, topic, 310, 1), 400, 290)
 
-    @tiers.second
     def test_a_size_reaches_the_cleaned_records_after_compaction_has_ended(self) -> None:
         topics = {"least": "--retention", "most": "--keep-at-most"}
         for topic in topics:
@@ -130,7 +126,6 @@ class SizeTest(RetentionCase):
             self.cli("stream", "update", f"shop/{topic}", option, "200KB")
             self.assert_newest(shrunk(self.side, topic, 215), 450, 190)
 
-    @tiers.second
     def test_a_size_for_the_whole_topic_is_no_multiple_of_retention_bytes(self) -> None:
         side = self.side
         side.create("repeated", 4, {"retention.bytes": "50000"})
@@ -169,7 +164,6 @@ class SizeTest(RetentionCase):
         self.assertEqual(self.side.setting("t", "millrace.retention.topic.bytes"), "400000")
         self.assertIn(b"no retention", self.cli("stream", "update", "shop/t", "--set", "retention.bytes=-1"))
 
-    @tiers.second
     def test_a_client_that_sends_the_settings_back_deletes_nothing(self) -> None:
         defaults = ("--kafka-topic-defaults", "retention.bytes=50000")
         self.kafka_server(*EACH_SECOND, "--kafka-scope", "shop", *defaults, name="defaults")
@@ -185,7 +179,6 @@ class SizeTest(RetentionCase):
         self.pass_rounds()
         self.assertEqual([len(consumed(side, topic)) for topic in topics], [300] * 3)
 
-    @tiers.second
     def test_a_subscriber_and_an_open_transaction_keep_their_records(self) -> None:
         for topic in ("read", "open"):
             self.side.create(topic, 1, SIZED)
@@ -209,7 +202,6 @@ class AgeTest(RetentionCase):
         abort(self.side, "t", values(range(5, 10)))
         shrunk(self.side, "t", 0)
 
-    @tiers.second
     def test_cleaned_records_wait_until_a_subscriber_has_read_them(self) -> None:
         self.side.create("t", 1, {"cleanup.policy": "compact,delete", "retention.ms": "1"})
         self.cli("group", "create", "shop/slow", "t", "--subscriber")
@@ -221,7 +213,6 @@ class AgeTest(RetentionCase):
         self.assertEqual(self.events("t", "--group", "slow"), values(range(2, 5)))
         shrunk(self.side, "t", 0)
 
-    @tiers.second
     def test_a_subscriber_before_replaced_records_meets_no_truncation(self) -> None:
         topics = {"unread": 0, "begun": 1}
         settings = {"cleanup.policy": "compact,delete", "retention.ms": "1", "delete.retention.ms": "0"}
@@ -244,7 +235,6 @@ class AgeTest(RetentionCase):
                 self.assertEqual((rest.out.splitlines(), rest.err), (values(range(3, 5)), ""))
                 shrunk(self.side, topic, 0)
 
-    @tiers.second
     def test_a_subscriber_at_the_end_of_a_sealed_segment_meets_no_truncation(self) -> None:
         self.side.create("aged", 1, {"retention.ms": "1"})
         self.side.create("sized", 1, {})
@@ -263,7 +253,6 @@ class AgeTest(RetentionCase):
             self.assertEqual((rest.out.splitlines(), rest.err), (values(range(3, 5)), ""), topic)
             shrunk(self.side, topic, left)
 
-    @tiers.second
     def test_cleaned_records_expire_under_a_limit_that_a_plain_stream_had(self) -> None:
         self.cli("stream", "create", "shop/t", "--retention", "4s")
         self.cli("stream", "update", "shop/t", "--partitions", 1, "--yes")
@@ -272,7 +261,6 @@ class AgeTest(RetentionCase):
         self.cli("storage", "erase")
         shrunk(self.side, "t", 0)
 
-    @tiers.second
     def test_cleaned_records_expire_under_an_old_limit_after_compaction_has_ended(self) -> None:
         self.cli("stream", "create", "shop/t", "--retention", "1s")
         self.cli("stream", "update", "shop/t", "--partitions", 1, "--yes")
@@ -282,7 +270,6 @@ class AgeTest(RetentionCase):
         self.side.change("t", "cleanup.policy", "delete")
         shrunk(self.side, "t", 0)
 
-    @tiers.night
     def test_a_copy_of_a_millrace_ignores_timestamps_as_its_source_does(self) -> None:
         target = self.controller
         self.start_source()
@@ -293,7 +280,6 @@ class AgeTest(RetentionCase):
         self.pass_rounds()
         self.assert_holds("t", values(range(5)))
 
-    @tiers.night
     def test_copied_records_keep_the_age_that_they_had_in_a_millrace(self) -> None:
         """An age that counted from the copy would take the old and the new records together."""
         limit_s, topics, target = 30, ("finished", "lost", "converted"), self.controller
@@ -315,7 +301,6 @@ class AgeTest(RetentionCase):
         for topic in topics:
             self.assertEqual(shrunk(self.side, topic, 1), [b"new"], topic)
 
-    @tiers.night
     def test_a_new_limit_reaches_the_older_records(self) -> None:
         """A limit that counted from its setting would take the old and the new records together."""
         limit_s, topics = 30, ("aborted", "cleaned", "converted")
@@ -334,7 +319,6 @@ class AgeTest(RetentionCase):
             self.assert_holds(topic, [b"new"])
 
 
-@tiers.second
 @needs_zookeeper
 class ClusterTest(RetentionCase):
     def test_the_facts_and_a_subscribing_queue_come_from_other_nodes(self) -> None:
@@ -359,7 +343,6 @@ class ClusterTest(RetentionCase):
         self.assertGreater(count("millrace_rpc_calls_total"), count("millrace_rpc_errors_total"))
 
 
-@tiers.night
 class RealKafkaTest(RetentionCase):
     def test_the_same_settings_keep_the_same_records(self) -> None:
         often = {"log.retention.check.interval.ms": 500, "log.initial.task.delay.ms": 0}
@@ -415,4 +398,4 @@ class RealKafkaTest(RetentionCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

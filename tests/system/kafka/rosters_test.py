@@ -3,12 +3,12 @@
 
 import contextlib
 import signal
+import unittest
 from collections.abc import Callable
 
 from confluent_kafka import Consumer
 from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource
 
-from lib import tiers
 from lib.harness import PATIENCE_S, reserve_port, run
 from lib.kafka import NO_DELAY, TOOLS, Program, java, kcat, output_of
 from lib.kafka_clients import ClientCase, Feeder, named, place_of
@@ -33,7 +33,6 @@ def owned_by(member: Program) -> list[int]:
     return [index for index, owns in {index: gains for _, gains, index in moves_of(member)}.items() if owns]
 
 
-@tiers.second
 class RostersTest(ClientCase):
     def begin(self) -> None:
         self.members: list[Program] = []
@@ -131,12 +130,10 @@ class RostersTest(ClientCase):
         self.settle("consumer")
         self.assertEqual([gains for _, gains, _ in moves_of(self.members[2])], [True, True])
 
-    @tiers.night
     def test_franz_go_does_too(self) -> None:
         self.kafka_server(*NO_DELAY)
         self.roll("franz-group", CLASSIC)
 
-    @tiers.night
     @needs_zookeeper
     def test_eager_java_does_too_and_no_failover_moves_a_partition(self) -> None:
         nodes = self.kafka_cluster("--containers", "3", *NO_DELAY)
@@ -165,7 +162,6 @@ class RostersTest(ClientCase):
         described = self.admin().describe_consumer_groups(["g"])["g"].result()
         self.assertEqual((described.type.name, described.partition_assignor), ("CONSUMER", "range"))
 
-    @tiers.night
     def test_kafkas_tools_manage_both_types_of_group(self) -> None:
         self.kafka_server()
         self.begin()
@@ -185,7 +181,6 @@ class RostersTest(ClientCase):
         self.assertIn("Successful", shares("--delete-offsets", "--topic", "orders"))
         self.assertIn("was successful", shares("--delete"))
 
-    @tiers.night
     def test_a_deleted_scope_takes_its_share_groups_along(self) -> None:
         server = self.kafka_server()
         self.create_topic("orders", 1, scope="shop")
@@ -196,7 +191,6 @@ class RostersTest(ClientCase):
         self.assertNotIn(b"mail", self.cli("group", "list"))
 
 
-@tiers.second
 class MirrorTest(TwoSides):
     def test_a_mirror_copies_a_consumer_group_and_names_a_share_group(self) -> None:
         self.source.create("orders", 1)
@@ -224,4 +218,4 @@ class MirrorTest(TwoSides):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

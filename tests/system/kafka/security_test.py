@@ -3,12 +3,12 @@
 
 import json
 import subprocess
+import unittest
 from pathlib import Path
 
 from confluent_kafka import ConsumerGroupTopicPartitions, KafkaException, TopicPartition
 from confluent_kafka.admin import AclBinding, AclBindingFilter, NewTopic
 
-from lib import tiers
 from lib.harness import PATIENCE_S, run, wait_for
 from lib.kafka import NO_DELAY, TOOLS, installed, java, kcat, output_of
 from lib.kafka_clients import ClientCase, Feeder, feed, named, number_of, place_of
@@ -83,11 +83,9 @@ class SecurityTest(ClientCase):
     def test_python_logs_in_each_way(self):
         self.log_in_each_way("confluent")
 
-    @tiers.night
     def test_java_4_logs_in_each_way(self):
         self.log_in_each_way("java4")
 
-    @tiers.night
     def test_java_3_logs_in_each_way(self):
         self.log_in_each_way("java3")
 
@@ -136,7 +134,6 @@ class SecurityTest(ClientCase):
         stale.close()
         admin.create_topics([NewTopic("app_u", 1)])["app_u"].result(PATIENCE_S)
 
-    @tiers.night
     def test_java_logs_in_with_scram_and_lists_the_rules(self):
         old, new = self.start_with_scram()
         self.use_scram("java4", old, new)
@@ -144,7 +141,6 @@ class SecurityTest(ClientCase):
         listed = self.tool("AclCommand", "--command-config", settings, "--list")
         self.assertRegex(listed, r"name=log, patternType=LITERAL.*\s+.*User:app, host=\*, operation=WRITE")
 
-    @tiers.night
     def test_franz_go_logs_in_with_scram(self):
         _, new = self.start_with_scram()
         command = [installed("kafka-clients/franz-scram"), self.brokers, self.secrets.pem, "shop:app", "app_t"]
@@ -223,7 +219,6 @@ class SecurityTest(ClientCase):
             self.assertEqual(error.name(), f"{kind}_AUTHORIZATION_FAILED")
         self.assertEqual(len(self.cli("read", "kafka/orders", "--output", "json").splitlines()), 20)
 
-    @tiers.night
     def test_java_shows_why_a_login_fails(self):
         self.kafka_server()
         settings = self.properties("wrong.properties", self.password("java4", "bob", "guess"))
@@ -234,7 +229,6 @@ class SecurityTest(ClientCase):
         self.assertEqual(done.returncode, 1)
         self.assertIn("the user name or the password is wrong", done.stdout)
 
-    @tiers.night
     @needs_zookeeper
     def test_a_secure_cluster_loses_a_node(self):
         nodes = self.kafka_cluster("--token-life-seconds", "10")
@@ -265,4 +259,4 @@ class SecurityTest(ClientCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

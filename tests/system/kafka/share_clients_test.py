@@ -3,9 +3,9 @@
 
 import resource
 import threading
+import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-from lib import tiers
 from lib.harness import THREE_LOOPS, wait_for
 from lib.kafka import Program, leaders
 from lib.nodes import needs_zookeeper
@@ -35,7 +35,6 @@ class OneServerTest(QueueCase):
         self.produce(50, keys=12)
         self.check_work("g", 250, workers)
 
-    @tiers.night
     def test_kafkas_tools_consume_describe_reset_and_delete(self) -> None:
         self.kafka_server()
         self.create_topic("jobs", 1)
@@ -53,7 +52,6 @@ class OneServerTest(QueueCase):
         self.assertEqual(self.cli("group", "list", "kafka", "--kafka"), b"")
 
 
-@tiers.night
 @needs_zookeeper
 class FaultsTest(QueueCase):
     KINDS = ("java", "confluent", "franz", "http")
@@ -106,7 +104,6 @@ class FaultsTest(QueueCase):
         nodes.check_exits()
 
 
-@tiers.night
 class SizeTest(QueueCase):
     def test_a_backlog_in_a_distant_s3_is_read_about_once(self) -> None:
         cold = ColdServer(self.directory)
@@ -168,4 +165,4 @@ class SizeTest(QueueCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

@@ -1,16 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
 """A real Kafka broker and Millrace live through the same histories, and each share consumer must see the same in both.
 
-MILLRACE_SEEDS sets the number of histories for each client, and MILLRACE_SEED replays one. SHARE_CLIENTS names clients.
+MILLRACE_SEED replays one history. SHARE_CLIENTS names clients.
 """
 
 import collections
 import contextlib
 import os
+import unittest
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from lib import tiers
+from lib import SCALE
 from lib.harness import THREE_LOOPS, reserve_port
 from lib.queues import QueueCase
 from lib.relay import Relay
@@ -32,7 +33,6 @@ LONE_BROKER = {
 }
 
 
-@tiers.night
 class ShareHistoriesTest(QueueCase):
     def relay(self) -> Relay:
         return self.enterContext(contextlib.closing(Relay(reserve_port())))
@@ -57,7 +57,7 @@ class ShareHistoriesTest(QueueCase):
     def test_each_client_sees_the_same(self) -> None:
         sides = self.start_both()
         first = int(os.environ.get("MILLRACE_SEED", "1"))
-        count = int(os.environ.get("MILLRACE_SEEDS", "1" if "MILLRACE_SEED" in os.environ else "2"))
+        count = 1 if "MILLRACE_SEED" in os.environ else 2 * SCALE
         self.maxDiff = None
         for client in CHOSEN:
             for seed in range(first, first + count):
@@ -94,4 +94,4 @@ class ShareHistoriesTest(QueueCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

@@ -2,12 +2,12 @@
 """Everything that a stream can do works on a topic that Kafka's producers write too."""
 
 import itertools
-import os
 import shutil
+import unittest
 from datetime import UTC, datetime
 from pathlib import Path
 
-from lib import ROOT, maven, tiers
+from lib import ROOT, maven
 from lib.erasure import files_with
 from lib.harness import run, wait_for
 from lib.http_events import Stream
@@ -98,7 +98,6 @@ class StreamsTest(KafkaCase):
         server.start()
         self.assertLessEqual(self.check(set(values) - set(first)).items(), before.items())
 
-    @tiers.second
     def test_a_seek_by_time_and_retention_count_the_servers_time(self):
         self.start("--retention-period-seconds", "1")
         old = self.mix()
@@ -147,7 +146,6 @@ class StreamsTest(KafkaCase):
         server.start()
         self.assertEqual(self.check(kept), records)
 
-    @tiers.second
     def test_a_backup_keeps_the_offsets(self):
         server = self.start(*TIER_SOON)
         values = self.mix()
@@ -167,7 +165,6 @@ class StreamsTest(KafkaCase):
     def consume_in_group(self, count):
         return kcat(self.brokers, "-X", "auto.offset.reset=earliest", "-c", count, "-G", "g", "orders").splitlines()
 
-    @tiers.night
     @needs_zookeeper
     def test_a_lost_cluster_comes_back_with_its_offsets(self):
         lost = self.kafka_cluster(*TIER_SOON, count=2, name="lost")
@@ -196,9 +193,8 @@ class StreamsTest(KafkaCase):
         self.assertLessEqual(records.items(), self.check(values + self.mix()).items())
 
     # cleaner_test.py has the same for Pravega's client.
-    @tiers.night
     def test_our_java_client_writes_commits_aborts_and_reads_in_a_group(self):
-        jars = maven.build(ROOT / "client/java", os.environ.get("JAVA_CLIENT_BUILD", ROOT / "build/java-client"))
+        jars = maven.build(ROOT / "client/java", ROOT / "build/java-client")
         self.start()
         values, own = self.mix(), self.values(50)
         source, total = Path(__file__).with_name("java") / "MillraceOnTopic.java", len(values) + len(own) + 1
@@ -208,4 +204,4 @@ class StreamsTest(KafkaCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

@@ -4,9 +4,9 @@
 import json
 import re
 import subprocess
+import unittest
 from pathlib import Path
 
-from lib import tiers
 from lib.harness import PATIENCE_S
 from lib.kafka import TOOLS, KafkaCase, java, kcat, output_of
 from lib.nodes import needs_zookeeper
@@ -59,12 +59,10 @@ class ToolsTest(KafkaCase):
         self.kafka_server()
         self.manage_a_topic(4)
 
-    @tiers.night
     def test_the_older_tools_do_too(self):
         self.kafka_server()
         self.manage_a_topic(3)
 
-    @tiers.night
     @needs_zookeeper
     def test_the_other_tools_work_on_a_cluster(self):
         self.kafka_cluster()
@@ -110,7 +108,6 @@ class ToolsTest(KafkaCase):
         self.topics("--delete", *topic)
         self.assertEqual(self.topics("--list").split(), [])
 
-    @tiers.night
     def test_the_tools_write_and_show_transactions(self):
         self.kafka_server()
         self.create_topic("t", 1)
@@ -123,4 +120,4 @@ class ToolsTest(KafkaCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

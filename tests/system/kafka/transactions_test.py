@@ -1,10 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """confluent-kafka writes records and offsets in transactions while servers die, and an operator aborts one."""
 
+import unittest
+
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
-from lib import tiers
 from lib.erasure import files_with
 from lib.harness import PATIENCE_S, THREE_LOOPS, run, spawn, wait_for
 from lib.kafka import NO_DELAY, KafkaCase, kcat
@@ -71,7 +72,6 @@ class TransactionCase(KafkaCase):
 
 
 class StandaloneTest(TransactionCase):
-    @tiers.second
     def test_the_log_names_a_commit_whose_records_were_deleted(self):
         server = self.kafka_server(*NO_DELAY)
         self.create_topic("out", len(PARTITIONS))
@@ -156,7 +156,6 @@ class StandaloneTest(TransactionCase):
         rest("abortKafkaTransaction", {}, status=412, scope="kafka", id="b")
         self.expect_committed([2])
 
-    @tiers.second
     def test_a_seal_waits_for_a_transaction_and_a_deletion_does_not(self):
         self.kafka_server(*NO_DELAY)
         self.create_topic("out", len(PARTITIONS))
@@ -176,7 +175,6 @@ class StandaloneTest(TransactionCase):
         self.assertEqual(seal.wait(PATIENCE_S), 0)
         self.expect_committed([1])
 
-    @tiers.second
     def test_the_deletion_of_a_scope_does_not_wait_for_a_transaction(self):
         server = self.kafka_server(*NO_DELAY)
         self.create_topic("out", len(PARTITIONS))
@@ -186,7 +184,6 @@ class StandaloneTest(TransactionCase):
         self.done(run("admin", "verify", self.path("data")))
 
 
-@tiers.second
 @needs_zookeeper
 class ClusterTest(TransactionCase):
     def settings(self):
@@ -237,4 +234,4 @@ class ClusterTest(TransactionCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

@@ -5,6 +5,7 @@ import json
 import subprocess
 import threading
 import time
+import unittest
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
@@ -12,7 +13,6 @@ from typing import Any
 from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import NewPartitions
 
-from lib import tiers
 from lib.harness import MILLRACE, PATIENCE_S, run, wait_for
 from lib.http_events import Stream, json_lines
 from lib.kafka import kcat
@@ -138,7 +138,6 @@ class WholeTopicsTest(ClientCase):
             self.cli("storage", "erase")
         self.check_readers(values[5000:])
 
-    @tiers.second
     def test_a_key_that_stays_in_its_partition_keeps_its_order(self) -> None:
         self.create_topic("t", 1, "--hash", "kafka")
         self.cli("stream", "scale", "kafka/t", "--segments", 4)
@@ -156,7 +155,6 @@ class WholeTopicsTest(ClientCase):
         numbers = list(map(int, self.read()))
         self.assertEqual(sorted(numbers, key=lambda n: n % 50), sorted(range(count), key=lambda n: n % 50))
 
-    @tiers.second
     def test_deleted_records_of_interleaved_transactions_reach_no_reader(self) -> None:
         self.create_topic("t", 1)
         slow = self.transactor("slow")
@@ -171,7 +169,6 @@ class WholeTopicsTest(ClientCase):
         slow.commit_transaction(PATIENCE_S)
         self.check_readers(["after deleted", "after kept", "kept"])
 
-    @tiers.second
     def test_an_open_transaction_holds_up_only_the_scale(self) -> None:
         self.create_topic("t", 1)
         slow, quick = self.transactor("slow"), self.transactor("quick")
@@ -189,7 +186,6 @@ class WholeTopicsTest(ClientCase):
         truncation = run("stream", "truncate", "kafka/t", "--at", "tail", "--yes", controller=self.controller)
         self.refused(truncation, 1, "an open transaction of topic 't' keeps the records behind its first one")
 
-    @tiers.second
     def test_a_topic_splits_and_grows_under_transactions_that_overlap(self) -> None:
         self.create_topic("t", 3, "--hash", "kafka")
         stop = threading.Event()
@@ -216,7 +212,6 @@ class WholeTopicsTest(ClientCase):
                 stop.set()
         self.assertEqual(len(self.read()), sum(one.result() for one in counts))
 
-    @tiers.night
     def test_a_topic_splits_and_grows_under_long_overlaps(self) -> None:
         self.create_topic("t", 1)
         stop = threading.Event()
@@ -242,7 +237,6 @@ class WholeTopicsTest(ClientCase):
                 stop.set()
         self.assertEqual(len(self.read()), sum(one.result() for one in counts))
 
-    @tiers.night
     def test_a_commit_in_the_successors_waits_for_the_older_transaction(self) -> None:
         self.create_topic("t", 2)
         old, new = self.transactor("old"), self.transactor("new")
@@ -279,4 +273,4 @@ class WholeTopicsTest(ClientCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

@@ -8,9 +8,9 @@ import signal
 import socket
 import subprocess
 import time
+import unittest
 from pathlib import Path
 
-from lib import tiers
 from lib.harness import MILLRACE, PATIENCE_S, Result, connect, wait_for
 from lib.nodes import needs_zookeeper
 from lib.queues import GROUP, LONG_LOCKS, WorkersCase
@@ -69,7 +69,6 @@ class BrokenProgramTest(FaultsCase):
         self.assertEqual(self.done(self.drain("echo $RECORD_DELIVERIES")).out, b"1\n" * 3)
 
 
-@tiers.second
 class WorkTest(FaultsCase):
     def test_an_outage_slows_the_command_down_and_kills_no_record(self) -> None:
         self.start(*LONG_LOCKS, "--set", "share.delivery.count.limit=2")
@@ -110,7 +109,6 @@ class WorkTest(FaultsCase):
         self.done(self.drain("[ $RECORD_OFFSET = 0 ] || { kill $PPID; kill $$; }"))
         self.assertEqual(self.take()[0]["deliveries"], 1)
 
-    @tiers.night
     def test_an_outage_ends_an_idle_worker_with_an_error(self) -> None:
         self.start()
         self.write(*keys(20))
@@ -220,7 +218,6 @@ class WorkTest(FaultsCase):
         os.kill(work.events()[0]["pid"], signal.SIGCONT)
         self.wait_for_queue("g_1", waiting=0, locked=0, dead=0)
 
-    @tiers.night
     @needs_zookeeper
     def test_a_frozen_node_kills_no_program(self) -> None:
         nodes = self.kafka_cluster("--containers", "6")
@@ -236,9 +233,7 @@ class WorkTest(FaultsCase):
         self.assertEqual((len(work.events()), work.err.read_text()), (24, ""))
 
 
-@tiers.second
 class HttpTest(FaultsCase):
-    @tiers.night
     def test_a_take_without_memory_costs_no_delivery(self) -> None:
         self.start(*ONE_DELIVERY, server=("--memory-bytes", "512MiB"))
         self.cli("stream", "create", "kafka/large")
@@ -277,4 +272,4 @@ class HttpTest(FaultsCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

@@ -9,7 +9,6 @@ import unittest
 import urllib.request
 from pathlib import Path
 
-from lib import tiers
 from lib.harness import PATIENCE_S, Server, run, wait_for
 from lib.loads import by_key
 from lib.mirrors import ORDERS, MirrorCase, typed
@@ -40,7 +39,6 @@ class MirrorTest(TwoSites):
     def test_a_position_and_a_group_go_on_in_the_copy(self):
         self.move_as_from_pravega(self.first, self.second)
 
-    @tiers.second
     def test_a_second_site_takes_over_and_gives_back(self):
         self.create("--segments", "3")
         mirror = self.start_mirror(self.second, self.type("Follow")[0])
@@ -78,7 +76,6 @@ class MirrorTest(TwoSites):
         self.start_mirror(self.second, self.type("Follow")[0])
         self.wait_for_copy(self.second)
 
-    @tiers.second
     def test_one_stream_comes_back_from_a_backup(self):
         self.create("--segments", "2")
         self.write(self.first, 500)
@@ -104,7 +101,6 @@ class MirrorTest(TwoSites):
             self.refused(run("mirror", *arguments, controller=self.second), code, words)
         self.refused(run(*self.mirror[:-1], ORDERS, controller=self.first), 1, "does not mirror")
 
-    @tiers.night
     def test_a_thousand_streams_and_more_segments_than_a_connection_has_writers(self):
         self.create("--segments", "5000")
         names = [f"shop/s{number}" for number in range(1000)]
@@ -123,7 +119,6 @@ class MirrorTest(TwoSites):
         self.assertEqual(*(self.cli(side, "read", names[-1]) for side in (self.first, self.second)))
 
 
-@tiers.second
 class BadDayTest(TwoSites):
     def test_a_finish_claims_only_what_is_true(self):
         self.create()
@@ -174,7 +169,6 @@ class BadDayTest(TwoSites):
         self.wait_for_copy(self.second)
 
 
-@tiers.second
 @needs_zookeeper
 class RecoveryTest(MirrorCase):
     def test_a_stream_that_came_back_under_its_old_name_is_recovered(self):
@@ -341,7 +335,6 @@ class RecoveryTest(MirrorCase):
                     self.assertEqual(self.cli(target, "read", stream).split()[:2], [b"new", b"second"])
 
 
-@tiers.second
 class AuditTest(MirrorCase):
     def test_a_moving_bookmark_does_not_fill_the_audit_log(self):
         first = self.server("--containers", "2", name="first").controller
@@ -368,7 +361,6 @@ class AuditTest(MirrorCase):
         self.assertEqual(move(), 3)
 
 
-@tiers.second
 class SecureMirrorTest(MirrorCase):
     def test_it_logs_in_to_both_sides_and_only_reads_the_source(self):
         sites = []
@@ -412,4 +404,4 @@ class OlderSourceTest(MirrorCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

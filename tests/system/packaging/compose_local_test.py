@@ -14,7 +14,7 @@ from pathlib import Path
 
 import yaml
 
-from lib import ROOT, raw_zookeeper, tiers
+from lib import ROOT, raw_zookeeper
 from lib.harness import MILLRACE, PATIENCE_S, Result, SystemTest, reserve_port, run, wait_for
 from lib.monitoring import HAS_PROMETHEUS, Prometheus
 from lib.nodes import ensemble_for, needs_apache_bookies, needs_zookeeper
@@ -205,7 +205,6 @@ class LocalComposeTest(SystemTest):
             self.assertEqual(settings["MILLRACE_KAFKA_LISTENERS"], f"containers:{outside}={name}")
         self.assertEqual(len(set(ports) - taken), 3)
 
-    @tiers.night
     def test_kafka(self):
         ports = {f"{name.upper()}_KAFKA_PORT": str(reserve_port()) for name in NODES}
         self.up("compose.kafka.yml", node_variables={"MILLRACE_KAFKA_PORT": "0"}, **ports)
@@ -276,19 +275,16 @@ class LocalComposeTest(SystemTest):
         )
         wait_for(lambda: run(*as_shop).code == 0, "the nodes to know the new user", pause_s=0.5)
 
-    @tiers.night
     def test_one_variable_turns_them_off(self):
         self.up(CLUSTER_SECURITY="off")
         self.survive_a_kill()
         self.done(self.without_credentials())
 
-    @tiers.night
     @needs_apache_bookies
     def test_apaches_bookies(self):
         self.up("compose.bookkeeper.yml", log="bookkeeper")
         self.survive_a_kill()
 
-    @tiers.night
     def test_s3(self):
         isolate_from_aws()
         s3 = S3Server("swift", self.directory)

@@ -10,12 +10,13 @@ import re
 import shutil
 import subprocess
 import textwrap
+import unittest
 from pathlib import Path
 from unittest import mock
 
 import yaml
 
-from lib import ROOT, tiers
+from lib import ROOT
 from lib.harness import SystemTest, run, wait_for
 from lib.monitoring import PROGRAMS, Prometheus, needs_prometheus
 from lib.nodes import needs_zookeeper
@@ -83,7 +84,6 @@ class FilesTest(SystemTest):
         self.assertEqual(len(cells), len(set(cells)))
 
 
-@tiers.second
 @needs_prometheus
 @needs_zookeeper
 class ServersTest(SecureTest):
@@ -194,4 +194,4 @@ class ServersTest(SecureTest):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

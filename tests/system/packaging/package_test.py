@@ -10,7 +10,7 @@ import subprocess
 import tempfile
 import unittest
 
-from lib import ROOT, tiers
+from lib import ROOT
 from lib.fleet import Fleet
 from lib.harness import Server, run
 from lib.releases import interface
@@ -116,7 +116,6 @@ class PackageTest(ExamplesTest):
         command("cmake", "--build", build)
         return build
 
-    @tiers.second
     def test_every_header_compiles_alone_and_stays_inside_the_package(self):
         include = os.path.join(self.prefix, "include")
         headers = [
@@ -229,7 +228,6 @@ class PackageTest(ExamplesTest):
             command("g++", *options, "-o", program, "-x", "c++", "-", *libraries, input=text)
             self.assertEqual(command(program), "own\nhello\nworld\n")
 
-    @tiers.second
     def test_the_pages_code_compiles(self):
         pieces = code_of("cpp.md") + code_of("transactions.md") + code_of("tables.md") + code_of("state.md")
         self.assertGreaterEqual(len(pieces), 8)
@@ -253,7 +251,6 @@ class PackageTest(ExamplesTest):
             self.assertRegex(name, r"^millrace::[A-Za-z_]+(::|\(|\[)")
             self.assertNotRegex(name, r"^millrace::(client|wire|rpc|transport)::")
 
-    @tiers.second
     def test_a_build_of_the_client_alone_defines_all_its_libraries(self):
         # EmbeddingTest would notice a missing one too, but it runs only at night.
         options = ("-DMILLRACE_CLIENT_ONLY=ON", "-DCMAKE_CXX_COMPILER=clang++-22")
@@ -263,13 +260,11 @@ class PackageTest(ExamplesTest):
         self.assertIn("libmillrace_base.a", link)
         self.assertEqual(re.findall(r"-lmillrace_\w+", link), [])
 
-    @tiers.second
     def test_the_examples_write_and_read_and_resume(self):
         for compiler in COMPILERS:
             with self.subTest(compiler=compiler):
                 self.write_read_and_resume(self.build_examples(compiler))
 
-    @tiers.second
     def test_the_telemetry_project_counts_readings(self):
         server = Server(os.path.join(self.directory, "telemetry")).start()
         self.addCleanup(server.close)
@@ -371,4 +366,4 @@ class EmbeddingTest(ExamplesTest):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

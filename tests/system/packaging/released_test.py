@@ -14,7 +14,7 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from lib import ROOT, tiers
+from lib import ROOT
 from lib.bookies import HAS_ZOOKEEPER
 from lib.harness import MILLRACE, Result, Server, SystemTest, bytes_below, reserve_port, run, wait_for
 from lib.kafka import NO_DELAY, Program, kcat
@@ -30,7 +30,6 @@ from lib.releases import (
     interface,
     is_as_described,
     java_breaks,
-    of_this_tier,
     split_events,
     text_of,
     unpack,
@@ -168,11 +167,10 @@ class DataTest(DataCase):
         report = json.loads(self.done(run("admin", "verify", directory, "--output", "json")).out)
         self.assertEqual(report["damage"], [])
 
-    @tiers.both
     def test_data_directories_open_whole_and_go_on(self):
         archives = [path for path in files_of_releases("*.tar.xz") if os.path.basename(path) != CLUSTER_ARCHIVE]
         self.assertEqual({os.path.dirname(path) + os.sep for path in archives}, set(RELEASES))
-        for archive in of_this_tier(archives):
+        for archive in archives:
             with self.subTest(archive=archive):
                 data = self.unpack(archive)
                 self.assert_clean(data)
@@ -191,7 +189,6 @@ class DataTest(DataCase):
         )
         self.serve(f"{old}-new", *storage)
 
-    @tiers.second
     def test_backups_are_recovered(self):
         for archive in files_of_releases("standalone.tar.xz") + files_of_releases(CLUSTER_ARCHIVE):
             with self.subTest(archive=archive):
@@ -426,7 +423,6 @@ class BackupsTest(StateCase):
         for archive in files_of_releases("backups/directory.tar.xz"):
             self.check_restores(archive, self.unpack(archive))
 
-    @tiers.second
     def test_each_backup_of_a_bucket_is_restored(self):
         bucket = bucket_of(self)
         for archive in files_of_releases("backups/s3.tar.xz"):
@@ -506,14 +502,12 @@ class ClusterCase(DataCase):
 
 
 class ClusterDataTest(ClusterCase):
-    @tiers.both
     def test_cluster_directories_open_whole_and_go_on(self):
-        for archive in of_this_tier(files_of_releases(CLUSTER_ARCHIVE)):
+        for archive in files_of_releases(CLUSTER_ARCHIVE):
             with self.subTest(archive=archive), self.unpacked(archive) as directory:
                 self.start(directory)
                 self.check_upgrade(archive, directory)
 
-    @tiers.second
     def test_a_node_is_killed_while_it_raises_the_level(self):
         killing = Path(self.path("millrace"))
         killing.write_text(KILLS_WHILE_RAISING.format(shlex.quote(os.path.abspath(MILLRACE))))
@@ -528,8 +522,6 @@ class ClusterDataTest(ClusterCase):
 
 @unittest.skipUnless(OLDER, "needs OLDER_MILLRACE")
 class ClusterRollTest(ClusterCase):
-    """scripts/nightly.sh runs this."""
-
     def test_the_last_release_rolls_from_a_lower_level(self):
         with self.unpacked(LEVEL_5_CLUSTER) as directory:
             self.start(directory, executable=OLDER)
@@ -542,8 +534,6 @@ class ClusterRollTest(ClusterCase):
 
 
 class ClusterSheddingTest(ClusterCase):
-    """scripts/nightly.sh runs this."""
-
     def test_an_upgraded_cluster_sheds_its_dead_bytes(self):
         for archive in files_of_releases(CLUSTER_ARCHIVE):
             directory = self.unpack(archive)
@@ -574,4 +564,4 @@ class ClusterSheddingTest(ClusterCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

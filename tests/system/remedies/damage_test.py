@@ -9,7 +9,6 @@ from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 
-from lib import tiers
 from lib.harness import PATIENCE_S, Server, bytes_below, store_plain, wait_for, with_enough_time
 from lib.loads import STREAM
 from lib.pages import words_of
@@ -70,7 +69,6 @@ class DamagedFilesTest(RemedyCase):
         self.write()
         self.count()
 
-    @tiers.night
     def test_a_scale_gets_new_writers_past_a_lost_object_of_past_writers(self):
         server = self.server(*SMALL, "--tiering-age-max-seconds", "1")
         self.begin(server.controller, segments=1)
@@ -113,7 +111,6 @@ class DamagedFilesTest(RemedyCase):
         self.count()
 
 
-@tiers.night
 class BadDisksTest(RemedyCase):
     def leave_free(self, free_bytes):
         """Fills the disk with another file."""

@@ -48,8 +48,8 @@ def problem_of(test, read):
     source = read(f"tests/system/{program}")
     if not source or (function and not re.search(rf"^ *def {function}\(", source, re.MULTILINE)):
         return f"{test} does not exist"
-    if program not in read("tests/system/CMakeLists.txt") + read("scripts/nightly.sh"):
-        return f"neither ctest nor scripts/nightly.sh runs {program}"
+    if program not in read("tests/system/CMakeLists.txt"):
+        return f"ctest does not run {program}"
     return None
 
 
@@ -107,7 +107,7 @@ class ListTest(unittest.TestCase):
             ({"listed": self.LIST.replace(" a/b_test.py:test_c", "")}, "no test for the row 'a full disk'"),
             ({"program": "    def test_c_too(self):"}, "a/b_test.py:test_c does not exist"),
             ({"program": ""}, "a/b_test.py does not exist"),
-            ({"ctest": ""}, "neither ctest nor"),
+            ({"ctest": ""}, "ctest does not run"),
         ):
             with self.subTest(problem):
                 self.assertIn(problem, self.problems_with(**change))

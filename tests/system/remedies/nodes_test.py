@@ -10,7 +10,7 @@ import time
 import unittest
 from pathlib import Path
 
-from lib import raw_zookeeper, tiers
+from lib import raw_zookeeper
 from lib.harness import PATIENCE_S, wait_for
 from lib.machines import Machines
 from lib.namespaces import in_own_network
@@ -46,7 +46,6 @@ class NodesCase(RemedyCase, ClusterCase):
         self.count()
 
 
-@tiers.night
 class RepairTest(NodesCase):
     def start_three(self, containers=4):
         return self.start(self.cluster("--containers", str(containers), log="built-in"))
@@ -209,7 +208,6 @@ class RepairTest(NodesCase):
         self.count_without(1)
 
 
-@tiers.night
 class OutagesTest(NodesCase):
     def test_a_zone_and_then_most_nodes_start_again(self):
         nodes = self.cluster("--containers", "6", count=0)

@@ -10,7 +10,6 @@ import unittest
 from datetime import datetime, timedelta
 from pathlib import Path
 
-from lib import tiers
 from lib.erasure import files_with
 from lib.harness import store_plain, wait_for
 from lib.kafka import KAFKA_PORT, kcat
@@ -56,7 +55,6 @@ class RecoveryTest(RemedyCase, ClusterCase):
         self.controller = nodes.start().controllers
         return report
 
-    @tiers.night
     def test_a_backup_under_load_replaces_a_lost_storage(self):
         lost = self.start("--tiering-age-max-seconds", "1")
         self.begin(lost.controllers)
@@ -159,7 +157,6 @@ class RecoveryTest(RemedyCase, ClusterCase):
         self.recover(recover_options=self.old_disks(), name="newer")
         self.assertGreater(min(ends()), max(given_out))
 
-    @tiers.night
     def test_a_cut_inside_a_batch_that_only_the_metadata_has_is_erased(self):
         lost = self.start("--kafka-port", str(KAFKA_PORT), "--kafka-scope", "s")
         self.controller = lost.controllers
@@ -192,7 +189,6 @@ class RecoveryTest(RemedyCase, ClusterCase):
                 return length - start
         return None
 
-    @tiers.night
     def test_changes_after_the_copy_of_the_metadata(self):
         lost = self.start("--tiering-age-max-seconds", "1", "--watermark-period-seconds", "1")
         self.begin(lost.controllers)
@@ -247,7 +243,6 @@ class RecoveryTest(RemedyCase, ClusterCase):
             wait_for(lambda: not self.cli("read", "s/aging"), "retention", pause_s=0.5)
             self.assertGreaterEqual(time.monotonic() - began, KEEP_S)
 
-    @tiers.night
     def test_a_segment_keeps_its_events_around_missing_and_damaged_objects(self):
         lost = self.start(containers=1)
         self.begin(lost.controllers, segments=1)

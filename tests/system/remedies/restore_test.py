@@ -7,7 +7,6 @@ import subprocess
 import unittest
 from pathlib import Path
 
-from lib import tiers
 from lib.harness import PATIENCE_S, Server, run, wait_for
 from lib.loads import STREAM
 from lib.pages import commands_of, run_commands, words_of
@@ -134,7 +133,6 @@ class RestoreTest(RestoreCase):
         self.write()
         self.count()
 
-    @tiers.night
     def test_the_current_secrets_keep_a_removed_user_out(self):
         data = self.path("data")
         secrets = os.path.join(data, "secrets")
@@ -168,7 +166,6 @@ class RestoreTest(RestoreCase):
         self.refused(self.attempt("read", STREAM), 1, "password")
 
 
-@tiers.night
 @unittest.skipUnless(shutil.which("mkfs.btrfs"), "needs Debian's package btrfs-progs")
 class SnapshotTest(RestoreCase):
     def subvolume(self, name):

@@ -8,7 +8,6 @@ import subprocess
 import unittest
 from pathlib import Path
 
-from lib import tiers
 from lib.harness import PATIENCE_S, Server, run, spawn, store_plain, wait_for
 from lib.kafka import NO_DELAY, KafkaCase, kcat
 from lib.nodes import needs_zookeeper
@@ -117,7 +116,6 @@ class StandaloneTest(RotCase):
         self.assertEqual(mark.read_bytes(), sound)
         self.cli("storage", "flush")
 
-    @tiers.night
     def test_the_loss_of_an_open_transaction_is_accepted_after_its_commit(self) -> None:
         for name in ("stream", "topic"):
             command = ("write", f"kafka/{name}", "--atomic", "-", "--lease", "10m")
@@ -138,7 +136,6 @@ class StandaloneTest(RotCase):
             read = run("read", f"kafka/{name}", controller=self.controller)
             self.assertEqual((read.out.split()[60:], read.code), ([line], 1))
 
-    @tiers.night
     def test_a_mirror_names_its_way_past_an_accepted_loss(self) -> None:
         self.running.kill()
         flip(self.objects(b"stream-1-0")[0], b"stream-1-0")
@@ -169,8 +166,7 @@ class StandaloneTest(RotCase):
         for path in sorted(self.storage.rglob("*")):
             if path.is_file() and path not in with_events:
                 cases += [(path, at) for at in (None, 8, path.stat().st_size // 2)]
-        sample = [(mark, 8), (self.objects(b"stream-0-0")[0], None), (self.objects(b"topic-1-0")[0], b"topic-1-0")]
-        for path, at in cases if tiers.AT_NIGHT else sample:
+        for path, at in cases:
             with self.subTest(object=path.name, at=at):
                 shutil.rmtree(server.directory)
                 shutil.copytree(sound, server.directory)
@@ -298,7 +294,6 @@ class StandaloneTest(RotCase):
         self.assertEqual(self.consume(), b"topic-0-2")
 
 
-@tiers.night
 @needs_zookeeper
 class ClusterTest(RotCase):
     def test_a_loss_is_accepted_and_outlasts_a_takeover(self) -> None:

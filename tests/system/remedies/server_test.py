@@ -11,7 +11,6 @@ import unittest
 from collections.abc import Callable
 from pathlib import Path
 
-from lib import tiers
 from lib.harness import PATIENCE_S, Server, reserve_port, store_plain, wait_for
 from lib.kafka import kcat
 from lib.loads import STREAM
@@ -104,7 +103,6 @@ class ServerRecoveryTest(ServerCase):
                 self.expect(kcat(f"127.0.0.1:{port}", "-C", "-t", topic, "-e"), self.acknowledged[f"s/{topic}"])
                 self.count(f"s/{topic}")
 
-    @tiers.night
     def test_a_directory_that_is_older_than_its_storage(self) -> None:
         server = self.start()
         server.terminate()
@@ -169,7 +167,6 @@ class ServerRecoveryTest(ServerCase):
         self.count("s/raised")
         wait_for(lambda: not cleaned(), "the record to expire")
 
-    @tiers.night
     def test_a_second_recovery_has_new_offsets_and_a_lost_mark_keeps_its_owner(self) -> None:
         server = self.start()
         server.terminate()
@@ -194,7 +191,6 @@ class ServerRecoveryTest(ServerCase):
             self.assertEqual(mark.read_bytes(), sound)
 
 
-@tiers.night
 class InterruptedTest(ServerCase):
     def test_a_recovery_that_was_killed_is_repeated(self) -> None:
         server = self.start(inside=True)
@@ -252,7 +248,6 @@ class InterruptedTest(ServerCase):
         self.expect_gaps(TOPIC, 200)
 
 
-@tiers.night
 class SweepTest(ServerCase):
     def test_no_object_costs_more_than_its_own_events(self) -> None:
         server = self.start()
@@ -312,7 +307,6 @@ class SweepTest(ServerCase):
             server.close()
 
 
-@tiers.night
 class OldStorageSweepTest(ServerCase):
     """The objects that only a longer life brings, below a server that starts again and below a recovery."""
 
@@ -412,7 +406,6 @@ class OldStorageSweepTest(ServerCase):
         self.sweep(server, [path for path in self.objects("data") if path not in earlier], remedy)
 
 
-@tiers.night
 class ImportTest(ServerCase, ClusterCase):
     def test_a_recovered_server_grows_into_a_cluster(self) -> None:
         server = self.start(inside=True)

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Compares our Avro with Apache's Python library, by seed.
 
-AVRO_SEEDS=FIRST-LAST chooses the seeds. Each makes 40 schemas, a changed copy of each, and 400 values.
+Each seed makes 40 schemas, a changed copy of each, and 400 values.
 """
 
 import base64
@@ -10,7 +10,6 @@ import decimal
 import io
 import json
 import math
-import os
 import unittest
 
 import avro.compatibility
@@ -18,10 +17,11 @@ import avro.errors
 import avro.io
 import avro.schema
 
+from lib import SCALE
 from lib.avro_maker import LOGICAL, Maker, row_of
 from lib.schemas import SchemaTest, body_of, header_of
 
-FIRST_SEED, LAST_SEED = map(int, os.environ.get("AVRO_SEEDS", "1-3").split("-"))
+SEEDS = 3 * SCALE
 SCHEMAS, ROWS = 40, 10
 
 
@@ -73,7 +73,7 @@ class ApacheTest(SchemaTest):
 
     def test_we_agree(self):
         self.counts = dict.fromkeys(("compatible", "incompatible", "resolved"), 0)
-        for seed in range(FIRST_SEED, LAST_SEED + 1):
+        for seed in range(1, SEEDS + 1):
             with self.subTest(seed=seed):
                 maker, scope = Maker(seed), f"seed{seed}"
                 self.lines("scope", "create", scope)
@@ -84,7 +84,7 @@ class ApacheTest(SchemaTest):
                 self.check_resolution(maker, scope, [pair for _, pair in pairs])
         print(self.counts)
         for count in self.counts.values():
-            self.assertGreater(count, (LAST_SEED + 1 - FIRST_SEED) * SCHEMAS / 5, self.counts)
+            self.assertGreater(count, SEEDS * SCHEMAS / 5, self.counts)
 
     def check_codec(self, maker, scope, row):
         stream, apache = f"{scope}/codec", parsed(row)

@@ -9,7 +9,7 @@ from pathlib import Path
 import avro.schema
 import fastavro
 
-from lib import ROOT, tiers
+from lib import ROOT, SCALE
 from lib.avro_maker import LOGICAL, Maker
 from lib.schemas import SchemaTest, body_of
 
@@ -58,7 +58,7 @@ def printed_by_java(texts):
 class SpellingsTest(SchemaTest):
     @unittest.skipUnless(JARS.is_dir(), "needs Apache's Java library; run scripts/install-tests.sh")
     def test_every_library_finds_the_schema(self):
-        authors = map(Author, range(1000 if tiers.AT_NIGHT else 60))
+        authors = map(Author, range(60 * SCALE))
         schemas = [author.spelled(author.schema(3)) for author in authors]
         texts = ["/* A licence. */ " + json.dumps(schema) for schema in schemas]
         for seed, (schema, text, java) in enumerate(zip(schemas, texts, printed_by_java(texts), strict=True)):

@@ -9,6 +9,7 @@ import json
 import math
 import subprocess
 import sys
+import unittest
 from pathlib import Path
 
 import fastavro
@@ -16,7 +17,7 @@ from confluent_kafka.schema_registry import SchemaRegistryClient
 from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 
-from lib import tiers
+from lib import SCALE
 from lib.avro_maker import LOGICAL, PRIMITIVES, Maker, kind_of, row_of
 from lib.http_events import Stream
 from lib.schemas import SchemaTest, header_of, record
@@ -72,9 +73,8 @@ class ClashMaker(Maker):
 
 
 class OracleTest(SchemaTest):
-    @tiers.both
     def test_both_dialects_keep_every_byte_that_fastavro_writes(self):
-        for seed in tiers.seeds(2, 8, 300):
+        for seed in range(1, 8 * SCALE + 1):
             with self.subTest(seed=seed):
                 maker, stream = ClashMaker(seed), f"s/seed{seed}"
                 row = row_of([maker.pruned(maker.schema(3)) for _ in range(25)])
@@ -206,7 +206,6 @@ class InputTest(SchemaTest):
         self.assertEqual(self.decoded(), 2 * [{"v": None}, {"v": "a"}, {"v": "a"}])
 
 
-@tiers.second
 class KeysTest(SchemaTest):
     SEGMENTS = 64
 
@@ -244,7 +243,6 @@ class KeysTest(SchemaTest):
         renamed = 'syntax = "proto3"; message M { int64 c = 1 [json_name = "k"]; }'
         self.check(renamed, "k", {"7": ['{"k": "7"}', '{"k": 7.0}']})
 
-    @tiers.first
     def test_an_envelope_is_keyed_by_its_row(self):
         kinds = [record(("id", "long"), name=name) for name in ("Created", "Deleted")]
         self.check(kinds, "id", {"5": ['{"Created": {"id": 5}}', '{"Deleted": {"id": 5}}']})
@@ -260,4 +258,4 @@ class KeysTest(SchemaTest):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

@@ -2,13 +2,13 @@
 """The registry's modes, and the import of ids with Confluent's client."""
 
 import json
+import unittest
 
 from confluent_kafka.schema_registry import SchemaRegistryClient
 from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerializer
 from confluent_kafka.schema_registry.error import SchemaRegistryError
 from confluent_kafka.serialization import MessageField, SerializationContext
 
-from lib import tiers
 from lib.rest_client import Rest
 from lib.schemas import SchemaTest, body_of, header_of, record
 
@@ -115,4 +115,4 @@ class ImportTest(SchemaTest):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

@@ -9,12 +9,13 @@ import pkgutil
 import random
 import struct
 import subprocess
+import unittest
 from pathlib import Path
 
 import google.type
 from google.protobuf import descriptor_pb2, descriptor_pool, json_format, message_factory
 
-from lib import ROOT, tiers
+from lib import ROOT, SCALE
 from lib.http_events import Stream
 from lib.schemas import SchemaTest, body_of, header_of
 
@@ -194,9 +195,8 @@ class OracleTest(SchemaTest):
         self.lines("stream", "create", f"s/{name}", "--segments", "1")
         return f"s/{name}", header_of(self.post("registerSchema", text, f"{name}-value")) + b"\0"
 
-    @tiers.both
     def test_values_agree_with_pythons_library(self):
-        cases, files = self.compile(tiers.seeds(3, 12, 300))
+        cases, files = self.compile(range(1, 12 * SCALE + 1))
         pool = descriptor_pool.DescriptorPool()
         for file in files.file:
             pool.Add(file)
@@ -264,9 +264,8 @@ class OracleTest(SchemaTest):
         native = self.decoded("--json-dialect", "native", stream=stream)
         self.assertEqual(with_short_reals(native), with_short_reals([value]))
 
-    @tiers.second
     def test_each_library_finds_the_registered_file(self):
-        cases, files = self.compile(range(1, 301 if tiers.AT_NIGHT else 21))
+        cases, files = self.compile(range(1, 20 * SCALE + 1))
         project = Path(__file__).with_name("protobuf_java")
         jars = libraries(project, ROOT / "build/protobuf-java")
         java = ["java", "-XX:TieredStopAtLevel=1", "-cp", f"{jars}/*", project / "PrintProtos.java"]
@@ -299,4 +298,4 @@ def with_short_reals(value):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

@@ -3,10 +3,11 @@
 
 import json
 import re
+import unittest
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from lib import tiers
+from lib import SCALE
 from lib.harness import wait_for
 from lib.rest_client import Rest
 from lib.schemas import SchemaTest, body_of, header_of, record
@@ -129,12 +130,11 @@ class MeaningTest(RegistryCase):
         self.assertEqual(self.add(turned)["version"], 2)
         self.assertEqual((self.find(proto(*fields), normalize="true"), self.find(turned)["version"]), (first, 2))
 
-    @tiers.second
     def test_the_oldest_of_many_large_versions_is_found(self):
         first = self.add(body_of(SPELLED))
-        count = 899 if tiers.AT_NIGHT else 30
+        count = min(30 * SCALE, 899)
         for number in range(count):
-            self.add(body_of(PRINTED | {"doc": str(number).ljust(15_000 if tiers.AT_NIGHT else 100_000)}))
+            self.add(body_of(PRINTED | {"doc": str(number).ljust(max(100_000 // SCALE, 15_000))}))
         self.crash_server()
         self.rest = Rest(self.running.http)
         self.assertEqual(self.find(body_of(PRINTED)), first)
@@ -211,7 +211,6 @@ class ProtocolTest(RegistryCase):
         check = "/registry/s/compatibility/subjects/none/versions/1"
         self.assert_refusal(40402, "none", "POST", check, numbered(0))
 
-    @tiers.second
     def test_names_types_and_sizes(self):
         for subject in ("my orders", "Bestellübersicht 注文", "a/b?c#d%"):
             self.assertEqual(self.add(numbered(0), subject), self.find(numbered(0), subject))
@@ -329,7 +328,6 @@ class ReachTest(SecureTest):
         waited = self.secrets.run(self.running.controller, "cluster", "wait-healthy", user="writer")
         self.refused(waited, 1, "needs READ")
 
-    @tiers.second
     def test_finding_counts_as_a_request_of_the_scope_but_not_for_strangers(self):
         Path(self.path("limits")).write_text("s requests=4/s\n")
         owner, stranger = self.start("--limits-file", self.path("limits"), owner=owner_of("s"), other=owner_of("other"))
@@ -351,4 +349,4 @@ class ReachTest(SecureTest):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

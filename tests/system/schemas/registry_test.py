@@ -1,24 +1,20 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The schema registry and its commands: on one server, with security, and in a cluster under kill -9.
-
-SCHEMAS_LONG=1 adds more kills, and fills a registry to its limits.
-"""
+"""The schema registry and its commands: on one server, with security, and in a cluster under kill -9."""
 
 import http.client
 import itertools
 import json
-import os
 import threading
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
+from lib import SCALE
 from lib.harness import wait_for
 from lib.nodes import ClusterCase, needs_zookeeper
 from lib.rest_client import Rest
 from lib.schemas import SchemaTest, body_of, header_of, record
 from lib.secure import SecureTest, owner_of
 
-IS_LONG = bool(os.environ.get("SCHEMAS_LONG"))
 FIRST = record(("id", "long"), ("name", "string"))
 SECOND = record(("id", "long"), ("paid", "boolean", False))
 
@@ -124,7 +120,6 @@ class CommandsTest(SchemaTest):
         self.write_values([{"inner": {"inner": {}}}])
         self.assertEqual(self.decoded(), [{"inner": {"inner": {}}}])
 
-    @unittest.skipUnless(IS_LONG, "takes minutes")
     def test_a_full_registry_refuses_and_can_be_emptied(self):
         def fill(subject_of, padding=""):
             for number in itertools.count():
@@ -230,7 +225,7 @@ class ClusterTest(ClusterCase):
         with ThreadPoolExecutor(4) as pool:
             threads = [pool.submit(register, number, thread) for number in given for thread in range(2)]
             try:
-                for kill in range(6 if IS_LONG else 1):
+                for kill in range(SCALE):
                     progress()
                     nodes.kill(1 + kill % 2)
                     nodes.restart(1 + kill % 2)
@@ -244,7 +239,7 @@ class ClusterTest(ClusterCase):
         self.assertEqual(len({schema_id for _, _, schema_id, _ in everything}), len(everything))
         for number, other in ((1, 2), (2, 1)):
             rest = Rest(nodes[other].http)
-            for subject, version, schema_id, doc in given[number][:: 1 if IS_LONG else 10]:
+            for subject, version, schema_id, doc in given[number]:
                 found = rest("getVersion", scope="s", subject=subject, version=version)
                 self.assertEqual((found["id"], json.loads(found["schema"])["doc"]), (schema_id, doc))
         self.assertEqual(len({(subject, version) for subject, version, _, _ in everything}), len(everything))

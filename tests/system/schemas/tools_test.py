@@ -19,7 +19,7 @@ from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, Proto
 from confluent_kafka.serialization import MessageField, SerializationContext
 from google.protobuf import descriptor_pb2, message_factory
 
-from lib import ROOT
+from lib import ROOT, SCALE
 from lib.harness import MILLRACE, PATIENCE_S
 from lib.schemas import SchemaTest, record
 
@@ -155,7 +155,7 @@ class ValidationTest(SchemaTest):
     def test_we_agree_with_the_library_jsonschema(self):
         """A row has a field for each case, whose schema is negated if the library refuses the value."""
         self.lines("schema", "compatibility", "s", "NONE")
-        for seed in range(100 if os.environ.get("SCHEMAS_LONG") else 3):
+        for seed in range(3 * SCALE):
             dice, properties, row = random.Random(seed), {}, {}
             for name in map(str, range(100)):
                 schema, row[name] = self.schema(dice), self.value(dice)

@@ -3,10 +3,10 @@
 
 import json
 import struct
+import unittest
 from contextlib import closing
 from pathlib import Path
 
-from lib import tiers
 from lib.harness import Result, connect, run
 from lib.kafka import KafkaCase
 from lib.raw_calls import OK
@@ -75,7 +75,6 @@ class LoginsTest(KafkaCase):
         self.assertEqual(self.methods_of("admin"), ["token", "foreign-certificate"])
         self.assertEqual(self.methods_of("ann"), ["password"])
 
-    @tiers.second
     def test_an_authority_in_the_same_file_or_of_another_site_is_foreign(self) -> None:
         company, site = self.foreign, Secrets(self.path("site"))
         with Path(self.secrets.pem).open("a") as own:
@@ -86,7 +85,6 @@ class LoginsTest(KafkaCase):
             self.foreign = authority
             self.assertFalse(self.accepts("admin", "foreign-certificate"))
 
-    @tiers.second
     def test_a_mistyped_method_is_refused(self) -> None:
         self.secrets.add_user("ann", "login = token")
         self.done(self.user("add", "web", "--login", "token"))
@@ -99,4 +97,4 @@ class LoginsTest(KafkaCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

@@ -15,7 +15,6 @@ import unittest
 
 import pravega_client
 
-from lib import tiers
 from lib.crashes import crash
 from lib.python_client import CASE_S, read
 
@@ -82,10 +81,9 @@ async def main(controller, seconds):
     for manager, reason in ((reads, "READ_UPDATE"), (manager_of(controller, "stranger"), "READ_UPDATE")):
         with check.assertRaisesRegex(ValueError, reason):
             manager.seal_stream(SCOPE, "events")
-    if tiers.AT_NIGHT:
-        # The client retries this for a minute.
-        with check.assertRaisesRegex(ValueError, "password"):
-            manager_of(controller, "writer", "wrong").seal_stream(SCOPE, "events")
+    # The client retries this for a minute.
+    with check.assertRaisesRegex(ValueError, "password"):
+        manager_of(controller, "writer", "wrong").seal_stream(SCOPE, "events")
     # The client's threads can crash an interpreter that shuts down, or drops a manager before its writers.
     os._exit(0)
 

@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """A rule applies to a topic by the name that Kafka's clients use."""
 
+import unittest
 from pathlib import Path
 
-from lib import tiers
 from lib.harness import Result, run
 from lib.kafka import KafkaCase, kcat
 from lib.secure import Secrets
@@ -49,7 +49,6 @@ class RuleNamesTest(KafkaCase):
         self.assertIn(b"web_orders-value", subjects)
         self.assertNotIn(b"pay_roll", subjects)
 
-    @tiers.second
     def test_a_prefix_and_a_reader_reach_only_their_own(self) -> None:
         for name, *options in (
             ("bar", "--prefix", "kafka/pay_"),
@@ -80,7 +79,6 @@ class RuleNamesTest(KafkaCase):
                 self.refused(self.act("intern", "group", *command), 1, "is not the owner", "--group")
                 self.done(self.act("ann", "group", *command))
 
-    @tiers.second
     def test_a_role_and_a_command_take_the_name_of_a_topic(self) -> None:
         self.secrets.add_user("ann", "")
         self.done(self.user("grant", "ann", "--read", "kafka/_all_schemas"))
@@ -91,7 +89,6 @@ class RuleNamesTest(KafkaCase):
         self.assertEqual(self.done(self.act("ann", "read", "kafka/_all_schemas")).out, b"one\n")
         self.refused(self.act("admin", "read", "kafka/_MARKx"), 2, "no topic has this name")
 
-    @tiers.second
     def test_an_old_file_loads_and_the_log_names_each_changed_rule(self) -> None:
         # More than the log's rate limit lets through.
         changed = [f"prn::/scope:kafka/stream:topic_{number},READ" for number in range(300)]
@@ -109,4 +106,4 @@ class RuleNamesTest(KafkaCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

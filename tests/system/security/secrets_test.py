@@ -14,7 +14,7 @@ import subprocess
 import unittest
 from pathlib import Path
 
-from lib import ROOT, raw_zookeeper, tiers
+from lib import ROOT, raw_zookeeper
 from lib.bookies import Ensemble
 from lib.harness import MILLRACE, PATIENCE_S, Server, SystemTest, connect, reserve_port, run, spawn, wait_for
 from lib.namespaces import in_own_network
@@ -160,7 +160,6 @@ class WarningTest(SystemTest):
         self.assertIn("security = on", health["warnings"][0])
         wait_for(lambda: "security = on" in Path(server.log_path).read_text(), "the warning")
 
-    @tiers.second
     @unittest.skipUnless("SHIFTED_CLOCK" in os.environ, "needs the library that shifts the clock")
     @in_own_network
     def test_the_warning_returns_each_day(self):
@@ -227,7 +226,6 @@ class CertificatesTest(SecureTest):
             if authority is own:
                 self.done(run("scope", "list", "--profile", str(profile)))
 
-    @tiers.second
     def test_strangers_cannot_take_all_descriptors(self):
         server = secure_server(self.path("data"), self.secrets)
         self.addCleanup(server.close)
@@ -274,7 +272,6 @@ class CertificatesTest(SecureTest):
         self.assertEqual(writer.returncode, 0)
         self.assertEqual(self.done(run("read", "s/t", *client, controller=server.controller)).out, b"".join(lines))
 
-    @tiers.second
     @unittest.skipUnless("SHIFTED_CLOCK" in os.environ, "needs the library that shifts the clock")
     def test_an_issued_certificate_follows_the_clock(self):
         shift = write_private(self.path("shift"), "0")
@@ -402,9 +399,7 @@ class PageTest(SystemTest):
             self.done(run("stream", "describe", "s/t", *admin, controller=server.controller))
 
 
-@tiers.second
 class NodesTest(ClusterCase):
-    @tiers.first
     def test_nodes_with_other_secrets_are_refused(self):
         secrets = Secrets(self.path("secrets"))
         password = ("--zookeeper-password-file", write_private(self.path("zookeeper.password"), "a password\r\n"))
@@ -483,4 +478,4 @@ class NodesTest(ClusterCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

@@ -1,8 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Pravega's unmodified Java and Python clients with TLS and users, while their tokens expire.
-
-TEST_TIER=night makes the runs longer, and adds clusters that lose a node and more Java cases.
-"""
+"""Pravega's unmodified Java and Python clients with TLS and users, while their tokens expire."""
 
 import os
 import re
@@ -11,7 +8,7 @@ import sys
 import unittest
 from pathlib import Path
 
-from lib import tiers
+from lib import SCALE
 from lib.crashes import serve_crashes
 from lib.harness import PATIENCE_S
 from lib.java_cases import JavaCases
@@ -20,9 +17,9 @@ from lib.python_client import PYTHON, needs_python_client
 from lib.secure import Authority, SecureTest, owner_of
 
 # Both clients ask for a new token when less than 5 s remain.
-TOKEN_LIFE_S = 10 if tiers.AT_NIGHT else 6
+TOKEN_LIFE_S = 10
 OPTIONS = ("--token-life-seconds", str(TOKEN_LIFE_S), "--watermark-period-seconds", "1s")
-RUN_S = (4 if tiers.AT_NIGHT else 2) * TOKEN_LIFE_S + 1
+RUN_S = 4 * SCALE * TOKEN_LIFE_S + 1
 STREAMS = ("events", "idle", "transactions", "bytes", "state")
 
 
@@ -84,7 +81,6 @@ class JavaTest(Tenants, JavaCases):
         self.run_tenants(crash=lambda: None)
         self.assert_clean_log(server)
 
-    @tiers.night
     @needs_zookeeper
     def test_a_cluster_loses_a_node(self):
         nodes = self.secure_cluster(*OPTIONS)
@@ -93,7 +89,6 @@ class JavaTest(Tenants, JavaCases):
         self.variables["NODE_STAYS_AWAY"] = "1"
         self.run_tenants(crash=lambda: nodes.kill(2))
 
-    @tiers.night
     def test_other_cases_as_the_administrator(self):
         server = self.secure_server(*OPTIONS)
         self.controller = server.controller

@@ -7,9 +7,9 @@ import shlex
 import shutil
 import subprocess
 import threading
+import unittest
 from pathlib import Path
 
-from lib import tiers
 from lib.harness import PATIENCE_S, bytes_below, run, store_plain, wait_for
 from lib.kafka import Program
 from lib.loads import STREAM
@@ -189,7 +189,6 @@ class StateTest(BackupCase):
         self.work(3, 34).finish()
 
 
-@tiers.second
 class LaterBackupTest(BackupCase):
     def test_it_copies_only_what_is_new_and_keep_removes_the_rest(self):
         self.start()
@@ -366,7 +365,6 @@ class LaterBackupTest(BackupCase):
         self.assertEqual(list(Path(storage).glob("meta/restores/*")), [])
 
 
-@tiers.night
 class S3Test(BackupCase):
     def test_from_s3_to_s3_and_back(self):
         isolate_from_aws()
@@ -412,4 +410,4 @@ class S3Test(BackupCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

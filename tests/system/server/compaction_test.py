@@ -1,18 +1,18 @@
 # SPDX-License-Identifier: Apache-2.0
 """A real server compacts slow streams, short-lived writers and a stream with retention, under kill -9.
 
-Each window stands for five minutes. COMPACTION_WINDOWS sets their number; scripts/nightly.sh asks for 400.
+Each window stands for five minutes.
 """
 
 import json
-import os
 import unittest
 import uuid
 
+from lib import SCALE
 from lib.harness import SystemTest, bytes_below, run, store_plain, wait_for
 from lib.raw_frames import NONE, Connection, event
 
-WINDOWS = int(os.environ.get("COMPACTION_WINDOWS", "40"))
+WINDOWS = 40 * SCALE
 SENSORS = [f"s/sensor/{number}.#epoch.0" for number in range(10)]
 BUSY = "s/busy/0.#epoch.0"
 SHARED = "s/shared/0.#epoch.0"

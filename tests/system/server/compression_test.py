@@ -3,9 +3,9 @@
 
 import json
 import random
+import unittest
 from pathlib import Path
 
-from lib import tiers
 from lib.erasure import files_with
 from lib.harness import SystemTest, bytes_below, run, wait_for
 from lib.nodes import ClusterCase
@@ -83,7 +83,6 @@ class StandaloneTest(CompressionCase):
         self.check_events()
 
 
-@tiers.second
 class ClusterTest(CompressionCase, ClusterCase):
     def test_logs_with_zones_are_compressed_and_outlast_zookeeper(self):
         settings = {"count": 2, "log": "built-in"}
@@ -104,4 +103,4 @@ class ClusterTest(CompressionCase, ClusterCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The web console in a real browser.
 
-TEST_TIER=night adds 10,000 streams and a cluster, and takes the screenshot of a longer load for docs/use/console.md.
+With a TEST_SCALE above 1, it takes the screenshot of a longer load for docs/use/console.md.
 """
 
 import json
@@ -15,7 +15,7 @@ from pathlib import Path
 
 from selenium.webdriver import ActionChains, Keys
 
-from lib import tiers
+from lib import SCALE
 from lib.bookies import new_address
 from lib.browser import DESKTOP, PHONE, Browser
 from lib.harness import SystemTest, wait_for
@@ -91,7 +91,7 @@ class ConsoleTest(InBrowser, ShellTest):
 
     def server(self, *_):
         return super().server(
-            *(() if tiers.AT_NIGHT else ("--scaling-window-seconds", "1s", "--sample-period-seconds", "1s"))
+            *(() if SCALE > 1 else ("--scaling-window-seconds", "1s", "--sample-period-seconds", "1s"))
         )
 
     def visit(self, page=""):
@@ -109,7 +109,6 @@ class ConsoleTest(InBrowser, ShellTest):
         shown = "return Array.from(document.querySelectorAll('.events .line'), (line) => line.textContent)"
         browser.wait(lambda: browser.script(shown) == wanted, f"the lines {wanted}")
 
-    @tiers.night
     def test_a_topic_shows_its_partitions_and_its_schema(self):
         self.lines("stream", "create", "s/a_b", "--partitions", "2")
         self.lines("write", "s/a_b", "--key", "k", stdin=b"event\n" * 77)
@@ -122,7 +121,6 @@ class ConsoleTest(InBrowser, ShellTest):
         browser.click("Schema")
         browser.see("long", ".schema")
 
-    @tiers.second
     def test_events_page_from_either_end_or_a_time_and_follow(self):
         lines = [f"event {number}" for number in range(120)]
         self.lines("write", "s/t", "--key", "k", stdin="\n".join(lines[:70]).encode())
@@ -160,7 +158,6 @@ class ConsoleTest(InBrowser, ShellTest):
         self.check_accessibility()
         self.check_phone("console-phone-events")
 
-    @tiers.second
     def test_a_topic_shows_records_and_finds_them_by_key(self):
         self.lines("stream", "create", "s/topic", "--partitions", "1")
         headers = [{"name": MARKUP, "value": MARKUP}, {"name": "raw", "value_base64": "AP8="}, {"name": "none"}]
@@ -189,7 +186,6 @@ class ConsoleTest(InBrowser, ShellTest):
         browser.screenshot("console-records")
         self.check_phone("console-phone-records")
 
-    @tiers.night
     def test_the_hot_segment_is_marked_and_a_sealed_stream_takes_no_event(self):
         hot = self.json("stream", "locate", "s/t", "k")["keys"][0]["segment"]
         load = Load(self.start("write", "s/t", "--key", "k", stdin=subprocess.PIPE, bufsize=0), 500)
@@ -208,7 +204,6 @@ class ConsoleTest(InBrowser, ShellTest):
         self.lines("stream", "seal", "s/t")
         browser.wait(lambda: "Write an event" not in browser.text(), "no button")
 
-    @tiers.night
     def test_a_topic_fits_a_phone_and_explains_a_missing_key(self):
         self.lines("stream", "create", "s/c", "--partitions", "1", "--set", "cleanup.policy=compact")
         self.lines("write", "s/c", "--key", "customer-17", stdin=b"first\nsecond")
@@ -226,7 +221,6 @@ class ConsoleTest(InBrowser, ShellTest):
             (reply.status, reply.body), (400, {"message": "the topic is compacted, so each event needs a key"})
         )
 
-    @tiers.second
     def test_groups_and_tables_have_pages(self):
         self.lines("group", "create", "s/g", "t")
         self.lines("write", "s/t", "--key", "k", stdin=b"x" * (2048 - 8))
@@ -250,7 +244,6 @@ class ConsoleTest(InBrowser, ShellTest):
         browser.fill(prefix="item1")
         self.see_lines([str(number) for number in range(10, 20)])
 
-    @tiers.second
     def test_a_dialog_spares_the_events_that_came_while_it_was_open(self):
         self.lines("stream", "create", "s/jobs", "--partitions", "2")
         self.lines("stream", "create", "s/sealed")
@@ -291,7 +284,6 @@ class ConsoleTest(InBrowser, ShellTest):
         browser.click("Delete bookmark")
         browser.wait(lambda: not self.json("bookmark", "list")["bookmarks"], "the deletion")
 
-    @tiers.second
     def test_a_group_is_reset_and_deleted_and_policies_change(self):
         rest = Rest(self.running.http)
         fixed = {"type": "FIXED_NUM_SEGMENTS", "minSegments": 2}
@@ -351,7 +343,6 @@ class ConsoleTest(InBrowser, ShellTest):
         browser.fill(search="nothing")
         browser.see("No reader group matches")
 
-    @tiers.second
     def test_a_whole_event_filters_and_subjects(self):
         rest, names = Rest(self.running.http), {"scope": "s", "stream": "t"}
         large = json.dumps({"user": {"id": 2}, "text": "é" * 9000 + " the end"}, ensure_ascii=False)
@@ -416,9 +407,9 @@ class ConsoleTest(InBrowser, ShellTest):
             return browser.script(READ_CANVAS)[1]["tiles"]
 
         browser.wait(lambda: browser.script(READ_CANVAS)[1]["red"] not in (0, IDLE_RED), "the colour of a busy segment")
-        for load.rate, segments in ((800, 2), (1800, 4), (3600, 8)) if tiers.AT_NIGHT else ((3000, 3),):
+        for load.rate, segments in ((800, 2), (1800, 4), (3600, 8)) if SCALE > 1 else ((3000, 3),):
             browser.wait(lambda: tiles() >= segments, f"{segments} segments in the map")
-        if tiers.AT_NIGHT:
+        if SCALE > 1:
             most, load.rate = tiles(), 900
             browser.wait(lambda: tiles() < most, "a merge in the map")
             load.rate = 2400
@@ -527,7 +518,6 @@ class ConsoleTest(InBrowser, ShellTest):
             config = field(1, field(1, "s") + field(2, name)) + field(2, field(4, segments))
             self.assertEqual(calls.call("createStream", config).status, OK)
 
-    @tiers.second
     def test_a_switch_strips_the_length_of_bytes(self):
         self.lines("schema", "register", "s/t", "-", "--type", "avro", stdin=b'"bytes"')
         self.lines("write", "s/t", "--schema", stdin=b'"BGFi"')
@@ -580,7 +570,6 @@ class ConsoleTest(InBrowser, ShellTest):
         browser.script("document.querySelector('pre.schema').scrollIntoView()")
         browser.screenshot("schema")
 
-    @tiers.night
     def test_many_streams_and_segments(self):
         def timed(what, action, text):
             begin = time.monotonic()
@@ -619,12 +608,10 @@ class TopicsTest(InBrowser, KafkaCase):
 
     def look(self, name):
         self.assertIsNone(browser.script("return window.injected"))
-        if tiers.AT_NIGHT:
-            browser.screenshot(name)
-            self.check_accessibility()
-            self.check_phone(f"{name}-phone")
+        browser.screenshot(name)
+        self.check_accessibility()
+        self.check_phone(f"{name}-phone")
 
-    @tiers.second
     def test_a_topic_has_its_name_its_offsets_and_the_lag_of_its_groups(self):
         for topic in ("web_orders", "other"):
             self.produce(topic, 0, range(7))
@@ -656,7 +643,6 @@ class TopicsTest(InBrowser, KafkaCase):
         browser.click("Newer")
         self.see_first_record(1, 93)
 
-    @tiers.second
     def test_a_compacted_topic_is_created_and_changed_and_shows_its_cleaned_records(self):
         browser.click("Create topic")
         browser.fill(topic="last_seen", partitions="3", cleanup="The newest record of each key")
@@ -697,7 +683,6 @@ class TopicsTest(InBrowser, KafkaCase):
     def described(self):
         return self.cli_json("stream", "describe", "kafka/last_seen")
 
-    @tiers.night
     def test_a_copy_says_so(self):
         calls = Http2(self.controller)
         self.addCleanup(calls.close)
@@ -710,7 +695,6 @@ class TopicsTest(InBrowser, KafkaCase):
         browser.see("It mirrors far_away,")
         self.look("topic-copy")
 
-    @tiers.second
     def test_a_queue_shows_its_records_and_what_blocks(self):
         self.produce("web_orders", 1, [0, 30, 60])
         self.cli("group", "create", "kafka/mail", "--stream", "kafka/web_orders", "--share", "--order", "key")
@@ -727,7 +711,6 @@ class TopicsTest(InBrowser, KafkaCase):
         browser.click("offset 0")
         self.see_first_record(1, 0)
 
-    @tiers.second
     def test_a_queue_shows_a_failing_record_and_resists_a_reset(self):
         self.produce("web_orders", 1, [0])
         self.cli("group", "create", "kafka/mail", "--stream", "kafka/web_orders", "--share", "--dead-letters", "dead")
@@ -746,7 +729,6 @@ class TopicsTest(InBrowser, KafkaCase):
         browser.see("It takes the dead letters of kafka/mail")
 
 
-@tiers.second
 class DefaultPortsTest(InBrowser, SystemTest):
     def test_the_logged_address_opens(self):
         # With a loopback address of its own, the server can have the default ports beside other tests.
@@ -756,7 +738,6 @@ class DefaultPortsTest(InBrowser, SystemTest):
 
 
 @needs_zookeeper
-@tiers.night
 class ClusterTest(InBrowser, ClusterCase):
     def test_trouble_appears_in_a_users_words(self):
         nodes = self.cluster(count=0, log="built-in")
@@ -812,7 +793,6 @@ class LoginTest(InBrowser, SecureTest):
         browser.click("Overview")
         browser.see("1 of 1", ".tiles")
 
-    @tiers.second
     def test_a_reader_sees_only_its_groups_and_may_change_only_its_own(self):
         self.secrets.add_user("ann", "prn::/scope:s,READ;prn::/scope:s/stream:t,READ;prn::/scope:s/reader-group:*,READ")
         server = self.secure_server()
@@ -846,4 +826,4 @@ class LoginTest(InBrowser, SecureTest):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

@@ -7,11 +7,11 @@ ClusterTest and StandaloneTest are part of every test run. scripts/nightly.sh ru
 import json
 import os
 import shutil
+import unittest
 import urllib.error
 import urllib.request
 from xml.etree import ElementTree
 
-from lib import tiers
 from lib.erasure import Deletions, files_with
 from lib.harness import PATIENCE_S, THREE_LOOPS, SystemTest, run, wait_for
 from lib.nodes import ClusterCase, needs_apache_bookies
@@ -105,7 +105,6 @@ class StandaloneTest(ErasureCase):
         self.assertTrue(self.data.is_intact())
 
 
-@tiers.second
 class ClusterTest(ErasureCase, ClusterCase):
     def start(self, *options, **settings):
         nodes = self.cluster(*SMALL, *options, **settings).start()
@@ -271,4 +270,4 @@ class S3Test(ErasureCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

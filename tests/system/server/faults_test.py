@@ -15,7 +15,6 @@ import threading
 import unittest
 import urllib.error
 
-from lib import tiers
 from lib.harness import SegmentStore, SystemTest, bytes_below, run, wait_for
 from lib.raw_frames import (
     DATA_APPENDED,
@@ -462,7 +461,6 @@ class FileSystemTest(FaultTest):
         for part in ("long-term storage: ", re.escape(place), reason):
             self.assertRegex(health["reasons"][0], part)
 
-    @tiers.second
     def test_long_term_storage_that_is_read_only_or_full(self):
         store, place = self.storage_store()
         events = 20
@@ -595,7 +593,6 @@ class FailingDiskTest(FaultTest):
         self.assertTrue(connection.read_all(SEGMENTS[0], last * len(WHOLE)) == WHOLE * last)
         self.assertEqual(store.terminate(), 0)
 
-    @tiers.second
     def test_under_long_term_storage(self):
         image, path = self.disk("lts")
         store = self.store(*MOVED, "--storage-dir", os.path.join(path, "storage"), "--storage-compression", "off")
@@ -619,7 +616,6 @@ class FailingDiskTest(FaultTest):
         )
 
 
-@tiers.second
 class HangingStorageTest(FaultTest):
     """Opening a FIFO without a writer hangs, like an unreachable file system."""
 
@@ -658,7 +654,6 @@ class HangingStorageTest(FaultTest):
         self.assert_has(store, 30)
 
 
-@tiers.second
 @unittest.skipUnless(os.environ.get("SLOW_DISK"), "SLOW_DISK names no library that makes disks slow")
 class SlowStorageTest(FaultTest):
     """Long-term storage works, but accepts only a tenth of the incoming data rate."""
@@ -709,4 +704,4 @@ class SlowStorageTest(FaultTest):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

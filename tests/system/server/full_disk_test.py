@@ -9,7 +9,7 @@ import tarfile
 import time
 import unittest
 
-from lib import ROOT, tiers
+from lib import ROOT
 from lib.harness import PATIENCE_S, SystemTest, bytes_below, run, spawn, store_plain, wait_for
 from lib.kafka import KafkaCase, kcat
 from lib.nodes import NUMBERS, ClusterCase
@@ -160,7 +160,6 @@ class CompactedTopicTest(KafkaCase, OnSmallDisk):
         self.assertEqual(kept.keys() & truncated, set())
 
 
-@tiers.second
 class FullDiskTest(OnSmallDisk):
     def test_a_deletion_frees_a_storage_whose_objects_are_shared(self):
         storage = ("--storage-dir", self.disk("128m"))
@@ -193,7 +192,6 @@ class FullDiskTest(OnSmallDisk):
         said = writer.communicate(timeout=PATIENCE_S)[1]
         self.assertEqual(writer.returncode, 0, said)
 
-    @tiers.first
     def test_of_others_files(self):
         self.disk("96m")
         self.at = self.server(*SMALL, name="disk/data")
@@ -285,7 +283,6 @@ class FullDiskTest(OnSmallDisk):
         self.assertEqual(self.at.terminate(), 0)
         self.done(run("admin", "verify", self.at.directory))
 
-    @tiers.first
     def test_of_events(self):
         """One stream, default settings, a disk of 400 MB: writers wait, and resume after a truncation."""
         self.disk("400m")
@@ -416,4 +413,4 @@ class FullClusterTest(OnSmallDisk, ClusterCase):
 
 if __name__ == "__main__":
     store_plain()
-    tiers.main()
+    unittest.main()

@@ -1,8 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Long-term storage and snapshots follow the live data, at a size N and at 10 N.
-
-GROWTH_SIZES=1,10 runs both sizes, and GROWTH_KILLS sets the number of kills. Only GrowthTest is part of every test run.
-"""
+"""Long-term storage and snapshots follow the live data, at a size N and at 10 N."""
 
 import contextlib
 import glob
@@ -13,6 +10,7 @@ import shutil
 import tarfile
 import unittest
 
+from lib import SCALE
 from lib.harness import SystemTest, bytes_below, run, store_plain, wait_for
 from lib.raw_frames import Connection, event
 from lib.releases import RELEASES
@@ -21,7 +19,7 @@ from lib.table_frames import ANY, Table
 MIB = 1 << 20
 # The kind in the header of an object (docs/formats/object.md).
 KIND_AT, DATA, SNAPSHOT = 12, 1, 2
-SIZES = [int(size) for size in os.environ.get("GROWTH_SIZES", "1").split(",")]
+SIZES = sorted({1, SCALE})
 QUICK = ("--tiering-age-max-seconds", "1", "--compaction-grace-seconds", "0")
 ONE_CONTAINER = (
     "--containers",
@@ -202,7 +200,7 @@ class LongGrowthTest(GrowthCase):
         self.port.create("large")
         self.port.create("kept")
         kept, draw = [], random.Random(1)
-        for _ in range(int(os.environ.get("GROWTH_KILLS", "5"))):
+        for _ in range(5 * SCALE):
             self.port.truncate("large", self.interleave(2, kept))
             enough = draw.randrange(1, MIB)
             wait_for(

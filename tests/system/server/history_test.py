@@ -1,22 +1,19 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Streams that have scaled many times: dropped epochs, and clients that were idle meanwhile.
-
-HISTORY_EPOCHS sets how often they scale. LongHistoryTest is not part of every test run.
-"""
+"""Streams that have scaled many times: dropped epochs, and clients that were idle meanwhile."""
 
 import itertools
 import json
-import os
 import socket
 import subprocess
 import time
 import unittest
 
+from lib import SCALE
 from lib.harness import PATIENCE_S, SystemTest, run, spawn, wait_for
 from lib.nodes import ClusterCase
 from lib.raw_calls import OK, Http2, field, fields
 
-EPOCHS = int(os.environ.get("HISTORY_EPOCHS", "70"))
+EPOCHS = 70 * SCALE
 STREAM = field(1, "s") + field(2, "old")
 FORGETFUL = ("--epochs-before-head", "1")
 LATE = {b"%d late" % key for key in range(40)}

@@ -10,12 +10,12 @@ import select
 import subprocess
 import sys
 import time
+import unittest
 import zlib
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 
 import requests
-from lib import tiers
 from lib.harness import PATIENCE_S, SystemTest, connect, run
 from lib.http_events import Stream
 from lib.pages import blocks_of
@@ -213,7 +213,6 @@ class FormTest(ClientsCase):
         self.answers(ask({"Host": "other.example.com", "Accept-Language": "*", "Sec-Fetch-Mode": "cors"}), 200)
 
 
-@tiers.second
 class SendersTest(ClientsCase):
     def test_a_body_gets_time_while_it_makes_progress(self):
         self.start("--http-request-timeout-seconds", "2", "--http-idle-seconds", "100ms")
@@ -267,7 +266,6 @@ class SendersTest(ClientsCase):
             self.assertEqual(self.rest("getHealth"), {"status": "serving"})
             self.assertEqual(len(json.loads(reply_on(reader)[1])["events"][0]["text"]), 8 * MIB)
 
-    @tiers.first
     def test_a_burst_waits_and_the_registry_keeps_connections(self):
         self.start("--http-connections-max", "8", "--http-request-timeout-seconds", "100")
         schema = self.rest("registerSchema", body_of(record(("v", "long"))), scope="shop", subject="a")
@@ -300,7 +298,6 @@ class FollowersTest(ClientsCase):
             connection.sendall(f"GET {self.stream.path}/follow HTTP/1.0\r\n\r\n".encode())
             self.assertIn(b"\r\n\r\nretry: 1000\n", reply.read())
 
-    @tiers.second
     def test_slow_followers_do_not_end_each_other(self):
         self.start()
         self.stream.append(b"x" * 7_000_000)
@@ -327,4 +324,4 @@ class FollowersTest(ClientsCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

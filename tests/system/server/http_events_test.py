@@ -8,11 +8,11 @@ import json
 import shutil
 import struct
 import time
+import unittest
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from pathlib import Path
 
-from lib import tiers
 from lib.harness import SystemTest, run, wait_for
 from lib.http_events import Stream, json_lines
 from lib.nodes import ClusterCase, needs_zookeeper
@@ -108,7 +108,6 @@ class AppendTest(EventsCase):
         self.assertEqual(self.rest.send("GET", f"{stream.path}/page?from={'A' * 300_000}").status, 431)
         self.assertEqual(stream.events(), [])
 
-    @tiers.second
     def test_a_restored_copy(self):
         stream = self.start()
         writer = stream.writer()
@@ -227,7 +226,6 @@ class RetryTest(EventsCase):
         self.assertCountEqual(texts, texts_of(*range(1, 9)))
         self.assertEqual([text for text in texts if int(text[0]) % 2], texts_of(1, 3, 5, 7))
 
-    @tiers.second
     def test_a_request_that_is_stored_in_part(self):
         self.start()
         streams = [Stream(self.rest, f"s{number}", 3) for number in range(4)]
@@ -303,7 +301,6 @@ class ReadTest(EventsCase):
         page = stream.page(empty["position"])
         self.assertEqual((len(page["events"]), page["truncated"], page["ended"]), (1, True, True))
 
-    @tiers.second
     def test_large_events(self):
         stream = self.start()
         stream.append(b"\xff" * (8 * MIB))
@@ -336,7 +333,6 @@ class ReadTest(EventsCase):
         self.assertEqual(self.follow(stream, {"Last-Event-ID": "end"}).status, 204)
         self.assertEqual(self.follow(stream, {"Last-Event-ID": "damaged"}).status, 400)
 
-    @tiers.second
     def test_followers_are_limited_and_stalled_ones_block_nobody(self):
         stream = self.start("--http-followers-max", "21", "--http-connections-max", "4")
         # A position counts by its width before the server looks for its segments.
@@ -356,7 +352,6 @@ class ReadTest(EventsCase):
             self.assertEqual(eager.event()["size"], 8 * MIB)
         wait_for(lambda: self.running.metrics()[FOLLOWERS] < 4, "a stalled follower to go")
 
-    @tiers.second
     def test_a_follower_that_takes_nothing_is_dropped(self):
         stream = self.start()
         stream.append(b"\xff" * (8 * MIB))
@@ -415,7 +410,6 @@ class UsersTest(SecureTest):
         self.assertEqual(server.terminate(), 0)
 
 
-@tiers.second
 @needs_zookeeper
 class ClusterTest(ClusterCase):
     def test_two_nodes_race_for_the_same_requests(self):
@@ -430,4 +424,4 @@ class ClusterTest(ClusterCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """curl and Node write, and Node and Chromium read, while servers die and the stream scales. The history checker judges.
 
-HTTP_KILLS sets the number of kills, and HTTP_SEGMENTS the stream's width. HTTP_CLUSTER=1 uses three nodes.
+HTTP_CLUSTER=1 uses three nodes.
 """
 
 import http.server
@@ -15,6 +15,7 @@ import zlib
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from lib import SCALE
 from lib.browser import Browser
 from lib.harness import PATIENCE_S, SystemTest, wait_for
 from lib.history import HistoryFile, judge
@@ -22,8 +23,8 @@ from lib.http_events import Stream
 from lib.nodes import Nodes
 from lib.rest_client import Rest
 
-KILLS = int(os.environ.get("HTTP_KILLS", "2"))
-SEGMENTS = int(os.environ.get("HTTP_SEGMENTS", "8"))
+KILLS = 2 * SCALE
+SEGMENTS = min(8 * SCALE**2, 9900)
 CLUSTER = bool(os.environ.get("HTTP_CLUSTER"))
 WRITERS = {"keyed", "keyless", "atomic", "onekey"}
 
@@ -116,7 +117,8 @@ class FaultsTest(SystemTest):
 
         with open(self.path("node.log"), "w") as log:
             program = Path(__file__).with_name("http_load.mjs")
-            self.node = subprocess.Popen(["node", program, *urls], stdin=subprocess.PIPE, stdout=log)
+            variables = os.environ | {"HTTP_SEGMENTS": str(SEGMENTS if SCALE > 1 else 0)}
+            self.node = subprocess.Popen(["node", program, *urls], stdin=subprocess.PIPE, stdout=log, env=variables)
         self.addCleanup(self.node.wait)
         self.addCleanup(self.node.kill)
         self.stopping = threading.Event()

@@ -4,9 +4,9 @@
 import os
 import re
 import struct
+import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-from lib import tiers
 from lib.harness import THREE_LOOPS, SegmentStore, run, wait_for
 from lib.nodes import needs_zookeeper
 from lib.raw_frames import NONE, SEGMENT_READ, Connection, event
@@ -73,7 +73,6 @@ class LoopsTest(SecureTest):
         store = self.store(*THREE_LOOPS)
         self.check_writers_and_readers(store, lambda: Connection(store.segmentstore))
 
-    @tiers.second
     def test_with_security(self):
         store = self.store(*THREE_LOOPS, *self.secrets.options)
         store.secrets = self.secrets
@@ -84,7 +83,6 @@ class LoopsTest(SecureTest):
         )
         self.check_writers_and_readers(store, lambda: Connection(store.segmentstore, tls=tls, token=token))
 
-    @tiers.second
     def test_each_start_may_have_another_number_of_loops(self):
         """Events and rows lie in every container, partly in the journal and partly in long-term storage."""
         small = ("--cache-bytes", "8MiB", "--tiering-window-bytes", "128KiB")
@@ -129,7 +127,6 @@ class LoopsTest(SecureTest):
             "cannot start 256 event loops: .*Too many open files.*--event-loops",
         )
 
-    @tiers.second
     @needs_zookeeper
     def test_a_secure_cluster(self):
         nodes = self.secure_cluster(*THREE_LOOPS, count=2)
@@ -141,7 +138,6 @@ class LoopsTest(SecureTest):
         self.assertEqual(self.done(nodes.run("read", "s/t")).out, lines)
         self.assertEqual(nodes[1].terminate(), 0, nodes[1].log_tail())
 
-    @tiers.night
     @needs_zookeeper
     def test_a_cluster_writes_on_all_loops_while_nodes_end(self):
         """The thread sanitizer runs this. Rolls, the collector and health checks meet the loops that write."""
@@ -178,4 +174,4 @@ class LoopsTest(SecureTest):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

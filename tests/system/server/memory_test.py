@@ -16,7 +16,6 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from lib import tiers
 from lib.control_group import ControlGroup
 from lib.harness import PATIENCE_S, Server, SystemTest, connect, reserve_port, succeed, wait_for
 from lib.nodes import ClusterCase
@@ -156,35 +155,29 @@ class Loads:
         self.assertLessEqual(statuses, {b"HTTP/1.1 200", b"HTTP/1.1 429"})
         self.check_survival()
 
-    @tiers.night
     def test_bulk_write(self):
         self.bulk_write()
         self.check_survival()
 
-    @tiers.night
     def test_large_events(self):
         self.large_events()
         self.check_survival()
 
-    @tiers.night
     def test_http_appends(self):
         self.http_appends()
         self.check_survival()
 
-    @tiers.night
     def test_slow_readers(self):
         self.slow_readers()
         time.sleep(STALL_S)
         self.check_survival()
 
-    @tiers.night
     def test_slow_followers(self):
         self.slow_followers()
         self.bulk_write(100_000)
         time.sleep(STALL_S)
         self.check_survival()
 
-    @tiers.night
     def test_all_together(self):
         self.slow_readers()
         self.slow_followers()
@@ -207,7 +200,6 @@ class StandaloneTest(Loads, SystemTest):
     def test_slow_pages(self):
         self.check_slow_pages()
 
-    @tiers.night
     def test_a_queue_of_many_partitions(self):
         # Without that port, the memory of the groups holds only about 600 queues.
         self.servers[0].kill()
@@ -218,7 +210,6 @@ class StandaloneTest(Loads, SystemTest):
         self.wait_for_empty_queue(dead=0)
         self.check_survival()
 
-    @tiers.night
     def test_dead_letters_after_a_restart(self):
         self.fill_queue(40, 40, 7_000_000)
         self.settle("reject", self.take(40))
@@ -228,7 +219,6 @@ class StandaloneTest(Loads, SystemTest):
         self.wait_for_empty_queue(dead=40)
         self.check_survival()
 
-    @tiers.night
     def test_many_failing_records(self):
         count = 60_000
         self.fill_queue(1, count, 10)
@@ -265,7 +255,6 @@ class StandaloneTest(Loads, SystemTest):
         self.assertGreater(len(self.ask("GET", targets[0])), 6 * MIB)
 
 
-@tiers.night
 class NodesTest(Loads, ClusterCase):
     def setUp(self):
         super().setUp()

@@ -6,7 +6,7 @@ import os
 import struct
 import unittest
 
-from lib import raw_frames as frames, tiers
+from lib import raw_frames as frames
 from lib.harness import bytes_below, run, store_plain, wait_for
 from lib.raw_frames import NONE, event, utf
 from lib.store_case import SEGMENT, StoreTest, set_up
@@ -167,7 +167,6 @@ class MergeTest(StoreTest):
                 self.link.receive(frames.APPEND_SETUP)
             self.assertEqual(self.merge(source)[0], MERGED)
 
-    @tiers.night
     def test_an_event_beyond_the_limit_is_refused(self):
         name = self.fill(self.transient(), b"", *[bytes((8 << 20) - 8)] * 128)
         with self.assertRaisesRegex(frames.Refused, "larger than the limit"):

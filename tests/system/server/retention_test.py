@@ -6,7 +6,6 @@ import os
 import unittest
 from datetime import UTC, datetime, timedelta
 
-from lib import tiers
 from lib.harness import SystemTest, bytes_below, run, store_plain, wait_for
 
 KIB = 1024
@@ -90,7 +89,6 @@ class RetentionTest(SystemTest):
         self.assertEqual(self.numbers("s/kept")[-1], written - 1)
         self.assertEqual(self.numbers("s/whole"), list(range(8000)))
 
-    @tiers.second
     def test_a_burst_loses_only_its_oldest_events(self):
         self.cli("stream", "create", "s/size", "--retention", "size", "--keep-at-most", "10KB")
         wait_for(lambda: self.metric("cuts_total") >= 1, "a cut before the events")
@@ -122,7 +120,6 @@ class RetentionTest(SystemTest):
         wait_for(lambda: self.left("s/short") == 0, "the other stream's to be too old")
         self.assertEqual(self.numbers("s/kept"), list(range(100, 110)), "they are younger than that")
 
-    @tiers.second
     @unittest.skipUnless(os.environ.get("SHIFTED_CLOCK"), "SHIFTED_CLOCK names no library that makes clocks wrong")
     def test_a_wall_clock_that_is_wrong_for_a_moment(self):
         def shift(seconds):
@@ -148,7 +145,6 @@ class RetentionTest(SystemTest):
         wait_for(lambda: self.left("s/short") == 0, "the short one's to be too old")
         self.assertEqual(self.numbers("s/week"), list(range(10)), "they are younger than a week")
 
-    @tiers.second
     @unittest.skipUnless(os.environ.get("SHIFTED_CLOCK"), "SHIFTED_CLOCK names no library that makes clocks wrong")
     def test_a_truncation_by_time_spares_the_events_of_a_slow_clock(self):
         def truncate():
@@ -177,4 +173,4 @@ class RetentionTest(SystemTest):
 
 if __name__ == "__main__":
     store_plain()
-    tiers.main()
+    unittest.main()

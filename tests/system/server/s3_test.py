@@ -1,8 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Servers whose long-term storage is an S3 server: Swift, or with S3_SERVER=moto that one.
-
-S3_MIB sets how much the test of an outage writes. Only StandaloneTest is part of every test run.
-"""
+"""Servers whose long-term storage is an S3 server: Swift, or with S3_SERVER=moto that one."""
 
 import collections
 import itertools
@@ -16,7 +13,7 @@ import tempfile
 import unittest
 import urllib.parse
 
-from lib import tiers
+from lib import SCALE
 from lib.distant_s3 import DistantS3
 from lib.harness import PATIENCE_S, Server, SystemTest, bytes_below, run, spawn, store_plain, wait_for
 from lib.nodes import ClusterCase
@@ -94,12 +91,10 @@ class OneServer(OnS3):
         self.assertTrue(read == self.lines, f"read {len(read)} bytes, wrote {len(self.lines)}")
 
 
-@tiers.second
 class StandaloneTest(OneServer):
-    @tiers.first
     def test_more_than_the_journal_holds_survives_an_outage_and_a_kill(self):
         server = self.start(*SMALL_JOURNAL)
-        file = self.make_stream(server, int(os.environ.get("S3_MIB", "24")))
+        file = self.make_stream(server, 24 * SCALE)
         self.proxy.add_fault("lose-request")
         writer = self.enterContext(spawn("write", "s/t", file, "--key", "k", controller=server.controller))
         self.addCleanup(writer.kill)
@@ -216,7 +211,6 @@ class StandaloneTest(OneServer):
         cli("storage", "erase")
         self.assertTrue(any(line.startswith(f"DELETE {path} ") for line in self.proxy.seen))
 
-    @tiers.first
     def test_an_idle_server_only_reads_until_a_read_fails(self):
         server = self.start()
         self.wait_for_rest(1, reads=2)
@@ -244,7 +238,6 @@ class StandaloneTest(OneServer):
         self.assertIn("AWS_CA_BUNDLE", self.refusal())
         self.start(AWS_CA_BUNDLE=certificate)
 
-    @tiers.first
     def test_a_private_authority_vouches_for_the_server(self):
         ours, other = Authority(self.path("ours")), Authority(self.path("other"))
         for certificate, bundle, cause in (
@@ -275,7 +268,6 @@ class StandaloneTest(OneServer):
         server = self.start(LD_PRELOAD=os.environ["SHIFTED_CLOCK"], WALL_SHIFT=shift.name)
         self.assertRegex(server.log_tail(), r"this machine's clock is 86\d\d\d s behind the S3 server's")
 
-    @tiers.first
     def test_a_wrong_place_is_a_usage_error(self):
         for options, said in (
             (("--storage", "/mnt"), "file:DIR or s3://BUCKET/PREFIX"),
@@ -377,4 +369,4 @@ class ClusterTest(OnS3, ClusterCase):
 
 if __name__ == "__main__":
     store_plain()
-    tiers.main()
+    unittest.main()

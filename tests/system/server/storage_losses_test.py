@@ -6,8 +6,8 @@ import json
 import os
 import re
 import shutil
+import unittest
 
-from lib import tiers
 from lib.erasure import files_with
 from lib.harness import SystemTest, run, wait_for
 from lib.nodes import ClusterCase
@@ -113,7 +113,6 @@ class StandaloneTest(LossCase):
         server = self.start()
         self.check_unknown_objects(lambda: str(server.get("/health")[1]))
 
-    @tiers.second
     def test_a_lost_index_is_rebuilt_for_readers_and_for_a_deletion(self):
         server = self.start("--tiering-window-bytes", "256KiB", "--compaction-grace-seconds", "1s")
         written = self.write_until_indexed()
@@ -131,7 +130,6 @@ class StandaloneTest(LossCase):
         self.assertEqual(files_with([b"a secret"], server.directory), set())
 
 
-@tiers.second
 class ClusterTest(LossCase, ClusterCase):
     def test_losses_and_unknown_objects_are_named_and_a_recovery_needs_no_index(self):
         options = ("--containers", "2", "--tiering-window-bytes", "256KiB", "--journal-file-bytes", "8MiB")
@@ -167,4 +165,4 @@ class ClusterTest(LossCase, ClusterCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

@@ -1,16 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Table segments through kill -9, lost or stale local state and a full disk, and the space that they take.
-
-`TABLE_KILLS=200 python3 table_recovery_test.py -k kills` runs longer.
-"""
+"""Table segments through kill -9, lost or stale local state and a full disk, and the space that they take."""
 
 import glob
 import os
 import random
 import shutil
 import subprocess
+import unittest
 
-from lib import tiers
+from lib import SCALE
 from lib.erasure import files_with
 from lib.harness import SegmentStore, SystemTest, bytes_below, run, wait_for
 from lib.raw_frames import ERROR_MESSAGE, Connection, Refused
@@ -25,7 +23,6 @@ SMALL = {
 }
 
 
-@tiers.second
 class TableRecoveryTest(SystemTest):
     def begin(self, window="1MiB", age="300s", name="data", more=()):
         settings = {
@@ -77,10 +74,9 @@ class TableRecoveryTest(SystemTest):
         )
         self.assertEqual(self.table.info()[2], len(self.expected))
 
-    @tiers.first
     def test_kills_keep_acknowledged_batches_and_split_none(self):
         self.begin(window="128KiB")
-        for _ in range(int(os.environ.get("TABLE_KILLS", "6"))):
+        for _ in range(6 * SCALE):
             length = self.table.info()[1]
             sizes = self.random.choices((10, 1000, 5000), k=100)
             batches = [self.batch(self.random.sample(range(1000), 5), size) for size in sizes]
@@ -106,7 +102,6 @@ class TableRecoveryTest(SystemTest):
             rb"s/t .* table",
         )
 
-    @tiers.first
     def test_recovery_replays_only_the_tail_and_repairs_local_files(self):
         self.begin()
         self.assertFalse(os.path.exists(self.local), "no store opens before a table is used")
@@ -209,7 +204,6 @@ class TableRecoveryTest(SystemTest):
         self.write_checkpoint(range(10))
         return self.lose_object_of(b"CURRENT")
 
-    @tiers.first
     def test_the_local_store_replaces_a_lost_checkpoint(self):
         self.begin_and_lose_the_checkpoint()
         self.start()
@@ -312,4 +306,4 @@ class TableRecoveryTest(SystemTest):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

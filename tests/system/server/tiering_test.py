@@ -5,8 +5,8 @@ import json
 import os
 import re
 import shutil
+import unittest
 
-from lib import tiers
 from lib.harness import PATIENCE_S, SystemTest, bytes_below, run, spawn, store_plain, wait_for
 
 MIB = 1024 * 1024
@@ -83,7 +83,6 @@ class TieringTest(SystemTest):
         shutil.copytree(server.directory, self.path("moved"))
         self.server("--storage-dir", storage, *OPTIONS, name="moved")
 
-    @tiers.second
     def test_writers_wait_for_a_storage_that_is_gone(self):
         server = self.server("--journal-file-bytes", "4MiB", "--journal-total-bytes-max", "16MiB")
         at = server.controller
@@ -133,4 +132,4 @@ class TieringTest(SystemTest):
 
 if __name__ == "__main__":
     store_plain()
-    tiers.main()
+    unittest.main()

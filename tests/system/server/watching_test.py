@@ -5,10 +5,10 @@ import base64
 import json
 import os
 import time
+import unittest
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
 
-from lib import tiers
 from lib.harness import run, wait_for
 from lib.nodes import ClusterCase
 from lib.rest_client import Rest
@@ -29,7 +29,6 @@ def highest(server, name):
     return max((value for series, value in server.metrics().items() if series.startswith(name)), default=None)
 
 
-@tiers.second
 class StandaloneTest(ShellTest):
     SEGMENTS = 2
 
@@ -90,7 +89,6 @@ class StandaloneTest(ShellTest):
         disk = os.statvfs(server.directory)
         self.assertEqual(metrics['millrace_disk_size_bytes{use="data"}'], disk.f_blocks * disk.f_frsize)
 
-    @tiers.night
     def test_groups_beyond_a_thousand_share_one_series(self):
         self.lines("write", "s/t", stdin=b"xx")
         with ThreadPoolExecutor(4) as pool:
@@ -101,7 +99,6 @@ class StandaloneTest(ShellTest):
         self.assertEqual(lag(self.running, "bytes", "s/z"), 20)
         self.assertEqual(sum(name.startswith("millrace_groups_lag_bytes") for name in self.running.metrics()), 1001)
 
-    @tiers.first
     def test_policies_change_and_the_rest_stays(self):
         rest, names = self.rest, {"scope": "s", "stream": "tagged"}
         kept = {"timestampAggregationTimeout": 7000, "rolloverSizeBytes": 4096}
@@ -126,7 +123,6 @@ class StandaloneTest(ShellTest):
         self.assertLessEqual(kept.items(), rest("getStream", **names).items())
         self.assertEqual([each["tags"] for each in rest("searchStreams", tags="true")["streams"]], [[], ["a"]])
 
-    @tiers.first
     def test_events_by_field_by_segment_and_whole(self):
         rest = self.rest
         events = [
@@ -182,7 +178,6 @@ class StandaloneTest(ShellTest):
                 self.assertEqual([(each["segment"], each["offset"]) for each in found], wanted)
 
 
-@tiers.second
 class TenantsTest(SecureTest):
     def test_a_user_gets_only_its_own_subjects_and_history(self):
         secrets = self.secrets
@@ -218,7 +213,6 @@ class TenantsTest(SecureTest):
         self.assertEqual((past_rate(bob), bob("searchGroups", recent="true")["recent"]), (0, []))
 
 
-@tiers.second
 class ClusterTest(ClusterCase):
     def test_nodes_report_zookeeper_and_the_copy_of_the_metadata(self):
         nodes = self.cluster("--containers", "3", "--metadata-copy-seconds", "1", *OFTEN).start()
@@ -244,4 +238,4 @@ class ClusterTest(ClusterCase):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()

@@ -4,4 +4,4 @@
 millrace_library(ledger_testing
   SOURCES fake_bookie.cc fake_bookie_server.cc fake_bookies.cc
   USES ledger bookie_protocol runtime base)
-millrace_test(ledger_testing SOURCES fake_bookies_test.cc USES ledger_testing sim LABELS sim second)
+millrace_test(ledger_testing SOURCES fake_bookies_test.cc USES ledger_testing sim)

@@ -4,7 +4,6 @@
 import re
 from pathlib import Path
 
-from lib import tiers
 from lib.flink import KEYS
 from lib.flink_case import AT_LEAST_ONCE, INTERVAL, NO_PERIODIC, RESTARTS, RESTORE, FlinkCase, shared
 
@@ -36,7 +35,6 @@ class FlowTest(FlinkCase):
 
         job.wait_for(all_read, "every subtask to read", pause_s=0.5)
 
-    @tiers.night
     def test_without_order_all_subtasks_read_without_checkpoints(self):
         lines, job = self.split_in_four({INTERVAL: None, "scan.key-order": False})
         job.wait_for(lambda: job.metric("in.numRecordsIn", "min"), "every subtask to read")
@@ -51,7 +49,6 @@ class FlowTest(FlinkCase):
         self.write_through_scales(lines, 1)
         lines.check(self.start(lines, AT_LEAST_ONCE | {INTERVAL: "1000d"}))
 
-    @tiers.night
     def test_a_job_waits_for_its_server_at_the_start(self):
         server = self.server()
         self.controller = server.controller
@@ -90,11 +87,9 @@ class HybridTest(FlinkCase):
         self.write_through_scales(lines, 2)
         lines.check(self.start(lines, {RESTORE: savepoint, "parallelism.default": 3}))
 
-    @tiers.night
     def test_subtasks_without_splits_come_back_after_a_failure(self):
         self.fail_once({})
 
-    @tiers.night
     def test_one_subtask_fails_alone(self):
         self.fail_once({"no-shuffle": True})
 
@@ -111,7 +106,6 @@ class HybridTest(FlinkCase):
         lines.check(job, counted=not options)
         self.assertEqual(len(job.failures()), 1)
 
-    @tiers.night
     def test_a_failure_before_the_first_checkpoint_of_the_stream(self):
         lines = self.after_a_file()
         lines.write(len(KEYS))
@@ -121,7 +115,6 @@ class HybridTest(FlinkCase):
         lines.check(job)
         self.assertIn("the whole job must restart", "".join(job.failures()))
 
-    @tiers.night
     def test_the_source_sees_the_checkpoint_settings(self):
         lines = self.after_a_file(2)
         self.write_through_scales(lines, 1, 3)

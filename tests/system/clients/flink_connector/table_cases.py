@@ -9,7 +9,6 @@ import urllib.request
 from pathlib import Path
 from unittest import mock
 
-from lib import tiers
 from lib.flink import Job, Refused
 from lib.flink_case import INTERVAL, FlinkCase, shared, with_clause
 from lib.harness import run, succeed, wait_for
@@ -21,7 +20,6 @@ class SqlTest(FlinkCase):
         options = {"connector": "millrace", "controller": self.controller, "stream": stream, "format": "json"} | options
         self.cluster.sql(f"CREATE TABLE t ({columns}) WITH ({with_clause(options)})")
 
-    @tiers.first
     def test_one_table_serves_batch_and_streaming(self):
         lines = self.lines(4)
         columns = """k STRING, n INT, segment STRING METADATA VIRTUAL, `offset` BIGINT METADATA VIRTUAL,
@@ -67,7 +65,6 @@ class SqlTest(FlinkCase):
         with self.assertRaisesRegex(Refused, "'sink.routing-key': an update of a column outside the primary key"):
             self.cluster.sql(insert)
 
-    @tiers.night
     def test_a_null_of_the_format_raw_names_its_cause(self):
         self.cluster.session({})
         self.table(self.lines().input, "k STRING", format="raw")
@@ -206,7 +203,6 @@ class CatalogTest(FlinkCase):
         decoded = lines.cli("read", lines.input, "--decode").splitlines()
         self.assertEqual([json.loads(line)["n"] for line in decoded], [1, 2])
 
-    @tiers.night
     def test_a_secure_server(self):
         secrets = Secrets(self.path("secrets"))
         server = self.enterContext(contextlib.closing(secure_server(self.path("data"), secrets))).start()

@@ -552,7 +552,7 @@ final class GroupCases {
 
     void manyEpochs() {
         List<String> events = new ArrayList<>();
-        int epochs = "night".equals(System.getenv("TEST_TIER")) ? 1000 : 30;
+        int epochs = 30 * Integer.parseInt(System.getenv().getOrDefault("TEST_SCALE", "1"));
         for (int epoch = 0; epoch < epochs; ++epoch) {
             events.addAll(write(stream));
             rescale(stream, 2 - epoch % 2);

@@ -4,9 +4,9 @@
 import json
 import subprocess
 import sys
+import unittest
 from pathlib import Path
 
-from lib import tiers
 from lib.kafka import output_of
 from lib.kafka_clients import topics_of
 from lib.kafka_programs import INSTALLED, SOURCES
@@ -26,7 +26,6 @@ def install(package: str, python: str) -> Path:
     return home / "bin/python"
 
 
-@tiers.night
 class RestoreTest(TwoSides):
     def count(self, script: str, side: Side, run: int) -> None:
         """Writes more words, and lets the program count them, with an empty state directory."""
@@ -74,4 +73,4 @@ class RestoreTest(TwoSides):
 
 
 if __name__ == "__main__":
-    tiers.main()
+    unittest.main()
