@@ -16,11 +16,7 @@ function(millrace_bench name)
   millrace_compile(${target} speed)
 endfunction()
 
-millrace_bench(transaction SOURCES transaction_bench.cc USES client rpc_grpc rpc runtime_asio runtime base)
-millrace_bench(table_puts SOURCES table_puts_bench.cc USES client rpc_grpc rpc runtime_asio runtime base)
-millrace_bench(queue_drain SOURCES queue_drain_bench.cc USES client base)
 millrace_bench(state SOURCES state_bench.cc USES client rpc_grpc rpc runtime_asio runtime base)
-millrace_bench(controller SOURCES controller_bench.cc USES proto rpc_grpc rpc runtime_asio base)
 # It measures memory through the allocator of the simulated clusters.
 if(NOT MILLRACE_SANITIZER)
   millrace_bench(year SOURCES year_bench.cc year_load.cc USES kafka_testing sim_cluster sim telemetry)

@@ -1,16 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
 """Starts servers for the Python benchmarks, and runs commands against them."""
 
-import contextlib
 import json
 import os
 import platform
+import signal
 import subprocess
-import tempfile
-from types import SimpleNamespace
+import sys
+from collections.abc import Callable
 
-from lib import ROOT, maven
-from lib.harness import MILLRACE, Server, reserve_port, run, wait_for
+from lib import namespaces
+from lib.harness import MILLRACE, Server, run
 
 COMMAND_S = 1800
 
@@ -21,10 +21,19 @@ def load_program(name):
     return os.path.join(build, "tests", "bench", f"millrace_{name}_bench")
 
 
-def pravega_classpath():
-    """Builds the programs that use Pravega's Java client, and returns their class path."""
-    build = os.path.dirname(os.path.dirname(os.path.abspath(MILLRACE)))
-    return maven.build(ROOT / "tests/bench/java", os.environ.get("JAVA_BENCH_BUILD", f"{build}/java-bench"))
+def isolate(download: Callable[[], object]) -> None:
+    """Runs the program again in a network that has only loopback, and returns only there.
+
+    `download` runs before, because that network cannot reach Maven's repository.
+    """
+    if not namespaces.is_isolated():
+        if reason := namespaces.obstacle():
+            sys.exit(reason)
+        download()
+        sys.exit(namespaces.run_isolated())
+    # The first process of a namespace ignores signals that it does not handle.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
 
 
 def measured(*arguments, controller=None, executable=MILLRACE):
@@ -55,52 +64,6 @@ class BenchServer(Server):
 
     def stream(self, name, segments, *options):
         return new_stream(self.controller, name, segments, *options)
-
-
-class NullServer:
-    """A server that acknowledges writes and stores nothing. Every stream exists, with one segment."""
-
-    def __init__(self):
-        command = [MILLRACE, "bench", "null-server", "--controller-port", "0"]
-        self.process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
-        self.controller = dict(word.split("=") for word in self.process.stdout.readline().split()[1:])["controller"]
-
-    def stream(self, name, _segments):
-        return f"bench/{name}"
-
-    def close(self):
-        self.process.terminate()
-        self.process.wait()
-        self.process.stdout.close()
-
-
-@contextlib.contextmanager
-def running(command, is_ready):
-    """Runs the server of another product."""
-    with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as server:
-        try:
-            wait_for(lambda: server.poll() is not None or is_ready(), command[0], pause_s=0.05)
-            if server.poll() is not None:
-                raise SystemExit(f"{' '.join(command)} ended with {server.returncode}")
-            yield server
-        finally:
-            server.kill()
-
-
-@contextlib.contextmanager
-def redis_server(parent):
-    """An empty Redis that syncs before it replies. Its address has the name `segmentstore`, as on our servers."""
-    port = str(reserve_port())
-
-    def is_ready():
-        ping = ["redis-cli", "-h", "127.0.0.1", "-p", port, "ping"]
-        return b"PONG" in subprocess.run(ping, capture_output=True, check=False).stdout
-
-    with tempfile.TemporaryDirectory(dir=parent) as directory:
-        command = ["redis-server", "--bind", "127.0.0.1", "--port", port, "--dir", directory, "--save", ""]
-        command += ["--appendonly", "yes", "--appendfsync", "always", "--auto-aof-rewrite-percentage", "0"]
-        with running(command, is_ready) as server:
-            yield SimpleNamespace(process=server, segmentstore=f"127.0.0.1:{port}")
 
 
 def limits(directory):

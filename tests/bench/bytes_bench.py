@@ -1,37 +1,29 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""bytes_bench.py DIRECTORY [SCENARIO...]: what a byte of events costs in storage, traffic and CPU time.
+"""bytes_bench.py DIRECTORY [SCENARIO...]: what a byte of events costs in storage and in traffic.
 
 docs/internals/benchmarks.md explains the method. The benchmark needs root, Java, Maven and kcat.
 
     storage  four kinds of data from a fast and a slow producer, on Millrace, and on Kafka with lz4 and zstd
     network  JSON between three nodes, from a writer and to a reader, with and without compression
-    disks    what three nodes write to their disks in bursts, without compression
 """
 
 import argparse
 import contextlib
 import itertools
 import json
-import resource
-import signal
 import subprocess
-import sys
 import tempfile
-import time
 from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
-from typing import NamedTuple
 
-from bench_server import COMMAND_S, measured
+from bench_server import COMMAND_S, isolate, measured
 from figures import BenchParser, Figures, positive
-from peers_bench import obstacle
 from peers_clusters import MillraceCluster
 from peers_servers import HOST, Kafka, Millrace, jars
-from process import cpu_seconds, written_bytes
+from process import cpu_seconds
 
-from lib import namespaces
 from lib.kafka import kcat
 from lib.nodes import LEDGER_PORT, PORTS
 from lib.sample_events import CLICK_BYTES, KINDS
@@ -45,16 +37,6 @@ SLOW_WINDOW_EVENTS = 300
 ONE_AT_A_TIME = ("-Xbatch.num.messages=1", "-Xlinger.ms=0")
 
 Events = list[bytes]
-
-
-class Cost(NamedTuple):
-    stored: float  # for each byte of events
-    server_ms: float  # of CPU time for each MB of events
-    client_ms: float
-
-
-def children_cpu_seconds() -> float:
-    return sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
 
 
 def events_of(kind: str, megabytes: float) -> Events:
@@ -92,78 +74,49 @@ class Storage:
         self.file.write_bytes(b"".join(len(event).to_bytes(4, "big") + event for event in events))
         self.command("write", f"kafka/{stream}", str(self.file), "--framing", "length")
 
-    @staticmethod
-    def cost(pid: int, events: Events, load: Callable[[], float], stored: Callable[[], float]) -> Cost:
-        """`load` returns its clients' CPU time."""
-        before, size = cpu_seconds(pid), sum(map(len, events))
-        client_s, stored_bytes = load(), stored()
-        return Cost(stored_bytes / size, (cpu_seconds(pid) - before) * 1e9 / size, client_s * 1e9 / size)
-
-    def on_millrace(self, send: Callable[[str, Events], None], shape: str, events: Events, window: int) -> Cost:
-        name, stored_before = next(self.names), self.stored
+    def on_millrace(self, send: Callable[[str, Events], None], shape: str, events: Events, window: int) -> float:
+        name, before = next(self.names), self.stored
         self.command("stream", "create", f"kafka/{name}", shape, "1")
+        for first in range(0, len(events), window):
+            send(name, events[first : first + window])
+            self.command("storage", "flush")
+        self.stored = settled_stored_bytes([self.ours])
+        return self.stored - before
 
-        def load() -> float:
-            client_s = 0.0
-            for first in range(0, len(events), window):
-                client_s += timed(send, name, events[first : first + window])
-                self.command("storage", "flush")
-            return client_s
-
-        def stored() -> float:
-            self.stored = settled_stored_bytes([self.ours])
-            return self.stored - stored_before
-
-        return self.cost(self.ours.process.pid, events, load, stored)
-
-    def on_kafka(self, options: tuple[str, ...], events: Events) -> Cost:
+    def on_kafka(self, options: tuple[str, ...], events: Events) -> float:
         name = next(self.names)
         kcat(self.kafka.address, "-L", "-t", name)  # creates the topic
-        files = self.kafka.directory / "topics" / f"{name}-0"
-        load = partial(timed, self.produce, self.kafka.address, options, name, events)
-        return self.cost(
-            self.kafka.pids()[0], events, load, lambda: sum(file.stat().st_size for file in files.glob("*.log"))
-        )
+        self.produce(self.kafka.address, options, name, events)
+        return sum(file.stat().st_size for file in (self.kafka.directory / "topics" / f"{name}-0").glob("*.log"))
 
-    def compare(self, events: Events, is_slow: bool) -> dict[str, Cost]:
+    def compare(self, events: Events, is_slow: bool) -> dict[str, float]:
+        """Returns the bytes that each system stores for a byte of events."""
         pace, window = (ONE_AT_A_TIME, SLOW_WINDOW_EVENTS) if is_slow else ((), len(events))
-        costs = {"Millrace": self.on_millrace(partial(self.produce, OUR_BROKERS, pace), "--partitions", events, window)}
+        sizes = {"Millrace": self.on_millrace(partial(self.produce, OUR_BROKERS, pace), "--partitions", events, window)}
         if not is_slow:
-            costs["Millrace, our writer"] = self.on_millrace(self.write, "--segments", events, window)
+            sizes["Millrace, our writer"] = self.on_millrace(self.write, "--segments", events, window)
         for codec in ("lz4", "zstd"):
-            costs[f"Kafka with {codec}"] = self.on_kafka((*pace, "-z", codec), events)
-        return costs
-
-
-def timed(run: Callable[..., None], *arguments: object) -> float:
-    before = children_cpu_seconds()
-    run(*arguments)
-    return children_cpu_seconds() - before
+            sizes[f"Kafka with {codec}"] = self.on_kafka((*pace, "-z", codec), events)
+        return {system: size / sum(map(len, events)) for system, size in sizes.items()}
 
 
 def storage(arguments: argparse.Namespace, figures: Figures, directory: str) -> None:
+    add = figures.adder("storage")
     with contextlib.ExitStack() as stack:
         servers = Storage(directory, stack)
-        for _ in range(arguments.warm_ups):
-            warming = events_of("JSON", arguments.megabytes)
-            servers.compare(warming, False)
-            servers.on_kafka((*ONE_AT_A_TIME, "-z", "zstd"), warming[:50_000])
         for kind in KINDS:
             events = events_of(kind, arguments.megabytes)
             for pace, some in (("fast", events), ("slow", events[: arguments.windows * SLOW_WINDOW_EVENTS])):
-                costs = servers.compare(some, pace == "slow")
-                for system, cost in costs.items():
-                    add = figures.adder("storage", f", {kind}, {pace} producer, {system}")
+                shares = servers.compare(some, pace == "slow")
+                for system, share in shares.items():
                     target = {"at_most": 0.3} if (kind, pace, system) == ("JSON", "slow", "Millrace") else {}
-                    add("stored / written bytes", cost.stored, **target)
-                    add("ms of the server's CPU per MB", cost.server_ms)
-                    add("ms of CPU per MB", cost.server_ms + cost.client_ms)
+                    add(f"stored / written bytes, {kind}, {pace} producer, {system}", share, **target)
                 if (kind, pace) == ("JSON", "fast"):
-                    worse = max(costs["Millrace"].stored, costs["Millrace, our writer"].stored)
-                    figures.add("storage", "stored / written bytes, JSON, the worse fast producer", worse, at_most=0.22)
+                    worse = max(shares["Millrace"], shares["Millrace, our writer"])
+                    add("stored / written bytes, JSON, the worse fast producer", worse, at_most=0.22)
                 if (kind, pace) == ("JSON", "slow"):
-                    share = costs["Millrace"].stored / costs["Kafka with zstd"].stored
-                    figures.add("storage", "stored bytes / Kafka's with zstd, JSON, slow producer", share, at_most=0.5)
+                    share = shares["Millrace"] / shares["Kafka with zstd"]
+                    add("stored bytes / Kafka's with zstd, JSON, slow producer", share, at_most=0.5)
 
 
 @contextlib.contextmanager
@@ -216,48 +169,19 @@ def network(arguments: argparse.Namespace, figures: Figures, directory: str) -> 
         add("ms of the nodes' CPU per written MB", write_s * 1e9 / size)
 
 
-def disks(arguments: argparse.Namespace, figures: Figures, directory: str) -> None:
-    shares = []
-    with cluster(directory, "--log-compression", "off", "--storage-compression", "off") as nodes:
-        pids = [node.process.pid for node in nodes.nodes.values()]
-        for _ in range(arguments.bursts):
-            before = sum(map(written_bytes, pids))
-            size = write_clicks(nodes, arguments.burst_megabytes)
-            # Within an hour, the events would move to long-term storage by their age.
-            measured("storage", "flush", controller=nodes.controllers)
-            time.sleep(arguments.pause_seconds)
-            shares.append((sum(map(written_bytes, pids)) - before) / size)
-            print(f"  burst {len(shares)}: {shares[-1]:.2f}", flush=True)
-    later = shares[len(shares) // 2 :]
-    figures.add("disks", "bytes on the disks / written bytes, first burst", shares[0])
-    figures.add("disks", "bytes on the disks / written bytes, later bursts", sum(later) / len(later), at_most=4.3)
-
-
-def main() -> int:
-    scenarios = {"storage": storage, "network": network, "disks": disks}
-    parser = BenchParser(__doc__, scenarios)
+def main() -> None:
+    scenarios = {"storage": storage, "network": network}
+    parser = BenchParser(__doc__, scenarios, rounds=1)
     parser.add_argument("--megabytes", type=positive, default=200, help="of each fast load; default: 200")
     parser.add_argument("--windows", type=positive, default=10, help="of each slow load; default: 10")
-    parser.add_argument("--warm-ups", type=int, default=3, help="loads that warm Kafka and do not count; default: 3")
-    parser.add_argument("--bursts", type=positive, default=8, help="of which the second half counts; default: 8")
-    parser.add_argument("--burst-megabytes", type=positive, default=500, help="default: 500")
-    parser.add_argument("--pause-seconds", type=float, default=70, help="after each burst; default: 70")
     arguments = parser.parse()
-    if not namespaces.is_isolated():
-        if reason := obstacle():
-            parser.error(reason)
-        jars("kafka")
-        return int(namespaces.run_isolated())
-    # The first process of a namespace ignores signals that it does not handle.
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    isolate(lambda: jars("kafka"))
     figures = Figures(arguments.json)
     for _, name in itertools.product(range(arguments.rounds), arguments.scenarios):
         with tempfile.TemporaryDirectory(dir=arguments.directory) as directory:
             scenarios[name](arguments, figures, directory)
     figures.summary()
-    return 0
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

@@ -9,8 +9,6 @@ what two writers wrote and two readers got through all faults. The scenarios:
   kill-leader      kill -9 of the leader
   silent           a machine goes silent; its ZooKeeper server is a follower
   silent-quorum    a machine goes silent; its ZooKeeper server is the leader
-  pravega          kill -9 under writers of Pravega's Java client; the node stays away
-  pravega-restart  the same, but the node starts again after five seconds, as under the packaged systemd unit
 
 A reader's figure is the longest time without an event of one key, and includes the 0.2 s between two such events.
 The figures for tables and transactions are those of whole commands.
@@ -18,7 +16,6 @@ The figures for tables and transactions are those of whole commands.
 
 import contextlib
 import json
-import os
 import signal
 import subprocess
 import sys
@@ -27,8 +24,7 @@ import threading
 import time
 from collections.abc import Callable
 
-from bench_server import pravega_classpath
-from figures import BenchParser, Figures, positive
+from figures import BenchParser, Figures
 
 from lib import namespaces
 from lib.harness import PATIENCE_S, spawn, wait_for
@@ -37,9 +33,6 @@ from lib.machines import Machines, install_zookeeper
 from lib.nodes import NUMBERS
 
 TARGETS_S = {"kill": None, "kill-leader": None, "silent": 4, "silent-quorum": 10}
-PRAVEGA = ("pravega", "pravega-restart")
-JAVA_KEEPS_ADDRESSES_S = 20
-RESTART_AFTER_S = 5
 KEYED_LINES = b"".join(b"%d\n" % number for number in range(64))
 
 
@@ -126,7 +119,7 @@ class Bench:
         wait_for(lambda: segments() != before, "the writer's first events", pause_s=0.2)
         return writer
 
-    def own_clients(self, scenario: str) -> dict[str, float]:
+    def waits(self, scenario: str) -> dict[str, float]:
         victim = self.choose_victim(scenario)
         self.take_readers_pauses()
         repeaters = {
@@ -139,47 +132,16 @@ class Bench:
         if scenario.startswith("silent"):
             self.machines.unplug(victim)
         self.nodes.kill(victim)
-        seconds = {"C++ writer": longest_wait(writer)} | self.take_readers_pauses()
+        report = json.loads(writer.communicate(timeout=PATIENCE_S)[0])
+        seconds = {"C++ writer": report["latency_us"]["max"] / 1e6} | self.take_readers_pauses()
         seconds |= {name: repeater.finish() for name, repeater in repeaters.items()}
         self.machines.plug_in(victim)
         self.nodes.restart(victim)
         return seconds
 
-    def java_writer(self, mode: str) -> subprocess.Popen:
-        """Writes to s/timed until it gets a line, and then prints its longest wait."""
-        java = ("java", "-Dorg.slf4j.simpleLogger.defaultLogLevel=off", "-cp", os.environ["BENCH_CLASSPATH"])
-        command = [*java, "millrace.bench.Main", f"tcp://{self.nodes.controllers}", mode, "s", "timed"]
-        writer = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-        self.stack.callback(writer.kill)
-        if writer.stdout.readline() != "running\n":
-            raise SystemExit("the Java writer did not start")
-        return writer
-
-    def pravegas_clients(self, scenario: str) -> dict[str, float]:
-        victim = self.choose_victim(scenario)
-        writers = {"writer that has run for long": self.java_writer("pause")}
-        writers["transactional writer"] = self.java_writer("transaction-pause")
-        # The wait depends on the age of the addresses, which the transactional writer renews every 20 seconds.
-        time.sleep(JAVA_KEEPS_ADDRESSES_S + self.faults * 7 % JAVA_KEEPS_ADDRESSES_S)
-        writers["writer that has just started"] = self.java_writer("pause")
-        self.nodes.kill(victim)
-        time.sleep(RESTART_AFTER_S)
-        if scenario == "pravega-restart":
-            self.nodes.restart(victim)
-        seconds = {name: longest_wait(writer, "\n") for name, writer in writers.items()}
-        if scenario == "pravega":
-            self.nodes.restart(victim)
-        return seconds
-
-
-def longest_wait(writer: subprocess.Popen, stop: str | None = None) -> float:
-    return json.loads(writer.communicate(stop, timeout=PATIENCE_S)[0])["latency_us"]["max"] / 1e6
-
 
 def main() -> int:
-    parser = BenchParser(__doc__, [*TARGETS_S, *PRAVEGA], rounds=10)
-    parser.add_argument("--pravega-rounds", type=positive, help="of Pravega's client, which take over a minute each")
-    arguments = parser.parse()
+    arguments = BenchParser(__doc__, TARGETS_S).parse()
     if not namespaces.is_isolated():
         if reason := namespaces.obstacle():
             print(f"failover_bench: skipped: {reason}")
@@ -187,8 +149,6 @@ def main() -> int:
         # The namespaces cannot reach Maven's repository.
         with tempfile.TemporaryDirectory() as prefix:
             install_zookeeper(prefix)
-        if set(PRAVEGA) & set(arguments.scenarios):
-            os.environ["BENCH_CLASSPATH"] = pravega_classpath()
         return namespaces.run_isolated()
     # The first process of a namespace ignores signals that it does not handle.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
@@ -196,9 +156,8 @@ def main() -> int:
     with tempfile.TemporaryDirectory(dir=arguments.directory) as directory, contextlib.ExitStack() as stack:
         bench = Bench(stack, directory)
         for scenario in arguments.scenarios:
-            for _ in range((scenario in PRAVEGA and arguments.pravega_rounds) or arguments.rounds):
-                seconds = bench.pravegas_clients(scenario) if scenario in PRAVEGA else bench.own_clients(scenario)
-                for name, value in seconds.items():
+            for _ in range(arguments.rounds):
+                for name, value in bench.waits(scenario).items():
                     target = TARGETS_S.get(scenario) if name == "C++ writer" else None
                     figures.add(scenario, f"s, {name}", value, **({"at_most": target} if target else {}))
         bench.nodes.check_exits()

@@ -15,14 +15,13 @@ def positive(text):
 class BenchParser(argparse.ArgumentParser):
     """Parses DIRECTORY [SCENARIO...] [--rounds N] [--json FILE], as report.py passes them."""
 
-    def __init__(self, description, scenarios=(), rounds=5):
+    def __init__(self, description, scenarios=(), rounds=3):
         super().__init__(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
         self.scenarios = list(scenarios)
         self.add_argument("directory", metavar="DIRECTORY", help="on the disk to measure")
         if scenarios:
             self.add_argument("scenarios", nargs="*", metavar="SCENARIO", help=f"{', '.join(scenarios)}; default: all")
-        if rounds:
-            self.add_argument("--rounds", type=positive, default=rounds, help=f"default: {rounds}")
+        self.add_argument("--rounds", type=positive, default=rounds, help=f"default: {rounds}")
         self.add_argument("--json", metavar="FILE", help="append each round's figures to this file, as lines of JSON")
 
     def parse(self, words=None):

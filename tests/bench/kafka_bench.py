@@ -4,47 +4,51 @@
 
 docs/internals/benchmarks.md explains the method. The benchmark needs root, Java, Maven, kcat and 30 GB of disk.
 
-    defaults      Java's producer and kcat with their default settings, in turns of a tenth of --seconds
-    rate          one producer at full speed, and then at half of Kafka's rate with a consumer at the tail
-    read          a group reads from the start, from the cache and from disk
-    transactions  1 and 32 producers commit transactions of 10 records
-    kill          the longest wait of a producer when a server gets kill -9
-    idle          memory and CPU with 1,000 partitions and no client
+    defaults  Java's producer and kcat with their default settings, in turns of a tenth of --seconds
+    rate      one producer with larger batches at full speed, on 12 and on 1,000 partitions
+    read      a group reads from the start, from the cache and from disk
+    kill      the longest wait of a producer when one of three servers gets kill -9
 """
 
 import argparse
 import contextlib
 import itertools
+import json
+import math
 import os
 import resource
-import signal
 import statistics
 import subprocess
-import sys
 import tempfile
 import threading
 import time
 from collections.abc import Callable, Iterator
+from functools import partial
+from pathlib import Path
 from typing import Any, NamedTuple
 
-from figures import BenchParser, Figures, positive, rotated
-from peers_bench import CLASSPATH, JavaClient, obstacle, resident_bytes, settle
+from bench_server import isolate
+from figures import BenchParser, Figures, rotated
 from peers_clusters import KafkaCluster, MillraceCluster
-from peers_loads import OURS
-from peers_servers import BUILD, HOST, PROJECTS, QUICK_DELETION, Kafka, Millrace, jars, properties
-from process import cpu_seconds, drop_from_page_cache
+from peers_servers import HOST, QUICK_DELETION, JavaProcesses, Kafka, Millrace, jars, properties
+from process import cpu_seconds, drop_from_page_cache, machine_cpu_seconds
 from warming import WARM_EVENTS, add_warmth, warm_up
 
-from lib import maven, namespaces
 from lib.harness import wait_for
 from lib.sample_events import short_clicks
 
-SCENARIO = "B21"
-SCENARIOS = ("defaults", "rate", "read", "transactions", "kill", "idle")
-KAFKA = "Kafka"
+# A killed broker starts cold, so the kills come last.
+SCENARIOS = ("defaults", "rate", "read", "kill")
+OURS, KAFKA = "Millrace", "Kafka"
 # Kafka does not compress history, so the targets of `defaults` judge a second cluster that does not either.
 UNCOMPRESSED = f"{OURS} without compression"
 OUR_PORT = "9292"
+# The machine counts as idle when it uses less than this share of a core during one step.
+IDLE_CORES = 0.35
+IDLE_STEP_S = 0.1
+# This collector costs a client the least CPU, which leaves the most to the servers. The first use of a page is dear on
+# a virtual machine, so the client touches its whole heap at its start.
+CLIENT_OPTIONS = ("-Xms2g", "-Xmx2g", "-XX:+UseParallelGC", "-XX:+AlwaysPreTouch")
 
 Result = dict[str, Any]
 
@@ -52,32 +56,19 @@ Result = dict[str, Any]
 class Shape(NamedTuple):
     size: int
     partitions: int
-    lz4: bool = False
 
     @property
     def title(self) -> str:
-        size = "1 KB" if self.size == 1000 else f"{self.size} B"
-        return f"{size}, {self.partitions:,} partition{'s' if self.partitions > 1 else ''}{', lz4' if self.lz4 else ''}"
-
-    @property
-    def name(self) -> str:
-        return f"{self.size}-{self.partitions}{'-lz4' if self.lz4 else ''}"
+        return f"{self.size} B, {self.partitions:,} partitions"
 
     @property
     def producer(self) -> dict[str, object]:
         """Larger batches help both servers. Each partition reserves whole batches, so 1,000 keep the default size."""
-        return {
-            "batch.size": (128 if self.partitions <= 100 else 16) * 1024,
-            "buffer.memory": 64 * 1024**2,
-            "compression.type": "lz4" if self.lz4 else "none",
-        }
+        return {"batch.size": (128 if self.partitions <= 100 else 16) * 1024, "buffer.memory": 64 * 1024**2}
 
 
-SHAPES = {
-    3: [Shape(*words) for words in itertools.product((100, 1000), (12, 1000), (False, True))],
-    1: [Shape(100, partitions) for partitions in (1, 12, 1000)],
-}
 PLAIN = Shape(100, 12)
+SHAPES = (PLAIN, Shape(100, 1000))
 
 
 class DefaultLoad(NamedTuple):
@@ -105,6 +96,33 @@ class System(NamedTuple):
     address: str
 
 
+class JavaClient(JavaProcesses):
+    """A running KafkaClient.java."""
+
+    def __init__(self, directory: str) -> None:
+        super().__init__(directory, ":".join(map(str, jars("kafka"))), "-Dorg.slf4j.simpleLogger.defaultLogLevel=error")
+        source = Path(__file__).resolve().with_name("KafkaClient.java")
+        self.process = self.launch("client", *CLIENT_OPTIONS, source, talks=True)
+
+    def ask(self, *words: object) -> Result:
+        self.pids()
+        print(*words, file=self.process.stdin, flush=True)
+        if answer := self.process.stdout.readline():
+            return json.loads(answer)
+        raise self.failure("client")
+
+
+def settle(seconds: float) -> None:
+    """Writes out the page cache and waits for an idle machine, so that the next turn does not pay for this one."""
+    until = time.monotonic() + seconds
+    os.sync()
+    while time.monotonic() < until:
+        before = machine_cpu_seconds()
+        time.sleep(IDLE_STEP_S)
+        if machine_cpu_seconds() - before < IDLE_CORES * IDLE_STEP_S:
+            return
+
+
 class Topic:
     """A new topic with an open producer."""
 
@@ -113,7 +131,7 @@ class Topic:
     def __init__(self, client: JavaClient, system: System, shape: Shape, producer: dict[str, object]) -> None:
         self.client, self.system, self.name = client, system, f"topic-{next(self.numbers)}"
         settings = properties({**producer, "bootstrap.servers": system.address})
-        self.ask("loads", shape.partitions, shape.size, *settings)
+        self.ask("create", shape.partitions, shape.size, *settings)
 
     def ask(self, command: str, *words: object) -> Result:
         return self.client.ask(command, self.name, *words)
@@ -134,16 +152,12 @@ class Topic:
         cpu = sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]) - before
         return {"events": events, "seconds": time.monotonic() - begin, "client_cpu_seconds": cpu}
 
-    def paced(self, seconds: float) -> Result:
-        before, begin = cpu_seconds(self.client.process.pid), time.monotonic()
-        done = self.ask("paced", int(seconds * STEADY_RATE), STEADY_RATE)
-        cpu = cpu_seconds(self.client.process.pid) - before
-        return {**done, "seconds": time.monotonic() - begin, "client_cpu_seconds": cpu}
-
     def turn(self, load: DefaultLoad, seconds: float) -> Result:
         if load.command == "flood":
             return self.measure("flood", seconds)
-        return self.with_cpu(lambda: self.paced(seconds) if load == STEADY else self.kcat(seconds))
+        if load.command == "paced":
+            return self.measure("paced", int(seconds * STEADY_RATE), STEADY_RATE)
+        return self.with_cpu(lambda: self.kcat(seconds))
 
     def measure(self, command: str, *words: object) -> Result:
         return self.with_cpu(lambda: self.ask(command, *words))
@@ -163,28 +177,28 @@ def rate_of(done: Result) -> float:
 
 class Bench:
     def __init__(self, arguments: argparse.Namespace, directory: str, stack: contextlib.ExitStack) -> None:
-        def make(kind: Callable, name: str, *options: object) -> Any:
-            return stack.enter_context(contextlib.closing(kind(f"{directory}/{name}", *options)))
-
-        self.arguments, self.figures = arguments, Figures(arguments.json)
-        self.is_cluster = arguments.nodes == 3
-
-        def start_ours(name: str, *options: str) -> System:
-            kind = MillraceCluster if self.is_cluster else Millrace
-            ours = make(kind, name.replace(" ", "-"), "--kafka-port", OUR_PORT, *options)
-            ours.start()
-            hosts = ours.hosts.values() if self.is_cluster else [HOST]
-            return System(name, ours, ",".join(f"{host}:{OUR_PORT}" for host in hosts))
-
-        kafka = make(KafkaCluster if self.is_cluster else Kafka, "kafka")
+        self.arguments, self.directory, self.figures = arguments, directory, Figures(arguments.json)
+        self.scenario, self.is_cluster = "", arguments.nodes == 3
+        kafka = self.make(stack, KafkaCluster if self.is_cluster else Kafka, "kafka")
         kafka.start(**QUICK_DELETION)
-        self.systems = [start_ours(OURS), System(KAFKA, kafka, kafka.address)]
-        self.judged = OURS
-        if self.is_cluster and arguments.scenarios == ["defaults"]:
-            self.systems.append(start_ours(UNCOMPRESSED, "--storage-compression", "off"))
-            self.judged = UNCOMPRESSED
+        # A ratio compares the last system with Kafka.
+        self.systems = [System(KAFKA, kafka, kafka.address), self.start_ours(stack, OURS)]
         # Both servers get the same compiled client.
-        self.client = make(JavaClient, "client")
+        self.client = self.make(stack, JavaClient, "client")
+
+    def make(self, stack: contextlib.ExitStack, kind: Callable, name: str, *options: str) -> Any:
+        return stack.enter_context(contextlib.closing(kind(f"{self.directory}/{name.replace(' ', '-')}", *options)))
+
+    def start_ours(self, stack: contextlib.ExitStack, name: str, *options: str) -> System:
+        ours = self.make(
+            stack, MillraceCluster if self.is_cluster else Millrace, name, "--kafka-port", OUR_PORT, *options
+        )
+        ours.start()
+        hosts = ours.hosts.values() if self.is_cluster else [HOST]
+        return System(name, ours, ",".join(f"{host}:{OUR_PORT}" for host in hosts))
+
+    def add(self, name: str, value: float, **target: float) -> None:
+        self.figures.add(self.scenario, name, value, **target)
 
     @contextlib.contextmanager
     def topic(self, system: System, shape: Shape, producer: dict[str, object] | None = None) -> Iterator[Topic]:
@@ -198,90 +212,66 @@ class Bench:
     ) -> None:
         values = {system.name: value(results[system.name]) for system in self.systems}
         for name, each in values.items():
-            self.figures.add(SCENARIO, f"{figure}: {name}", each)
-        self.figures.add(SCENARIO, f"{figure}: {self.judged} / {KAFKA}", values[self.judged] / values[KAFKA], **target)
+            self.add(f"{figure}: {name}", each)
+        judged = self.systems[-1].name
+        self.add(f"{figure}: {judged} / {KAFKA}", values[judged] / values[KAFKA], **target)
 
-    def warm(self, what: str, topic: Topic, command: tuple, events_min: int = 0) -> None:
+    def compare_all(self, load: str, results: dict[str, Result], **cpu_target: float) -> None:
+        self.compare(f"{load}, records/s", results, rate_of)
+        self.compare(f"{load}, us of server CPU", results, lambda done: done["cpu_us"], **cpu_target)
+        self.compare(f"{load}, cores of the client", results, lambda done: done["client_cpu_seconds"] / done["seconds"])
+
+    def warm(self, topic: Topic, what: str, run: Callable[[], Result], seconds_max: float = math.inf) -> None:
         def turn() -> tuple[int, tuple[float, ...]]:
-            if command[0] == "flood":
-                # Small requests reach code that full batches seldom do.
-                topic.ask("follow", 10_000, 10_000)
-            done = topic.measure(*command)
+            done = run()
             return done["events"], (done["cpu_us"], 1e6 / rate_of(done))
 
-        if self.arguments.cold:
-            return
-        warmth = warm_up(f"{topic.system.name}, {what}", turn, events_min)
-        add_warmth(self.figures.adder(SCENARIO, f": {topic.system.name}"), what, warmth)
-
-    def warm_all(self) -> None:
-        for system in self.systems:
-            with self.topic(system, PLAIN) as topic:
-                self.warm("records", topic, ("flood", 4), WARM_EVENTS)
-
-    def warm_default(self, topic: Topic, load: DefaultLoad) -> None:
-        def turn() -> tuple[int, tuple[float, ...]]:
-            done = topic.turn(load, seconds)
-            return done["events"], (done["cpu_us"], 1e6 / rate_of(done))
-
-        seconds_max = load.warm_s * self.arguments.seconds / 30
-        seconds = seconds_max / 10
-        warmth = warm_up(f"{KAFKA}, {load.title}", turn, WARM_EVENTS, seconds_max)
-        add_warmth(self.figures.adder(SCENARIO, f": {KAFKA}"), load.title, warmth)
+        if not self.arguments.cold:
+            warmth = warm_up(f"{topic.system.name}, {what}", turn, WARM_EVENTS, seconds_max)
+            add_warmth(self.figures.adder(self.scenario, f": {topic.system.name}"), what, warmth)
 
     def defaults(self) -> None:
         with contextlib.ExitStack() as stack:
-            pairs = {}
+            if self.is_cluster:
+                self.systems.append(self.start_ours(stack, UNCOMPRESSED, "--storage-compression", "off"))
+                stack.callback(self.systems.pop)
+            name, by_load = f"{self.systems[-1].name} / {KAFKA}", {}
             for load in DEFAULT_LOADS:
                 producer: dict[str, object] = {"acks": "all", **({"linger.ms": 0} if load == STEADY else {})}
-                pairs[load] = stack.enter_context(self.topics(Shape(load.size, 12), producer))
-            for load in () if self.arguments.cold else DEFAULT_LOADS:
-                self.warm_default(pairs[load][1], load)
-            for load, topics in reversed(pairs.items()):
+                by_load[load] = stack.enter_context(self.topics(Shape(load.size, 12), producer))
+            for load, (kafka, *_) in by_load.items():
+                seconds = load.warm_s * self.arguments.seconds / 30
+                self.warm(kafka, load.title, partial(kafka.turn, load, seconds / 10), seconds)
+            for load, topics in reversed(by_load.items()):
                 # This starts Millrace's tiering, whose cost the turns must include.
-                for topic in topics[::2]:
+                for topic in topics[1:]:
                     topic.turn(load, self.arguments.seconds / 8)
                 for results in self.rounds(topics, lambda topic: topic.turn(load, self.arguments.seconds / 10)):
-                    self.compare(f"{load.title}, records/s", results, rate_of)
-                    self.compare_costs(load.title, results, **({"at_most": 0.35} if load == STEADY else {}))
-                    self.compare(
-                        f"{load.title}, us of client CPU",
-                        results,
-                        lambda done: done["client_cpu_seconds"] / done["events"] * 1e6,
-                    )
+                    self.compare_all(load.title, results, **({"at_most": 0.35} if load == STEADY else {}))
         for figure, worst, target in (
             ("records/s", min, {"at_least": 2}),
             ("us of server CPU", max, {"at_most": 0.3}),
         ):
-            name = f"{figure}: {self.judged} / {KAFKA}"
-            ratios = [self.figures.samples[SCENARIO, f"{load.title}, {name}"] for load in FLOODS]
+            ratios = [self.figures.samples[self.scenario, f"{load.title}, {figure}: {name}"] for load in FLOODS]
             for ratio in worst(ratios, key=statistics.median):
-                self.figures.add(SCENARIO, f"the worst load at full speed, {name}", ratio, **target)
+                self.add(f"the worst load at full speed, {figure}: {name}", ratio, **target)
 
     def rate(self) -> None:
-        for shape in self.arguments.shapes:
-            half = 0
-            for number in range(self.arguments.long_rounds or self.arguments.rounds):
-                full, paced = {}, {}
-                # Kafka begins the first round, because its rate there decides the steady load of all turns.
-                for system in rotated(self.systems, number + 1):
-                    with self.topic(system, shape) as topic:
-                        topic.ask("flood", self.arguments.seconds / 15)
-                        full[system.name] = topic.measure("flood", self.arguments.seconds)
-                        if self.is_cluster:
-                            half = half or int(rate_of(full[KAFKA]) / 2)
-                            paced[system.name] = topic.ask("follow", int(half * self.arguments.seconds / 6), half)
-                self.compare(f"{shape.title}, records/s", full, rate_of)
-                self.compare_costs(shape.title, full)
-                if paced:
-                    self.compare(f"{shape.title}, p50 in ms", paced, lambda done: done["latency_us"]["p50"] / 1e3)
-                    self.compare(f"{shape.title}, p99 in ms", paced, lambda done: done["latency_us"]["p99"] / 1e3)
+        def warming_turn() -> Result:
+            # Small requests reach code that full batches seldom do.
+            topic.ask("paced", 10_000, 10_000)
+            return topic.measure("flood", 4)
 
-    def compare_costs(self, figure: str, results: dict[str, Result], **target: float) -> None:
-        self.compare(f"{figure}, us of server CPU", results, lambda done: done["cpu_us"], **target)
-        self.compare(
-            f"{figure}, cores of the client", results, lambda done: done["client_cpu_seconds"] / done["seconds"]
-        )
+        for system in self.systems:
+            with self.topic(system, PLAIN) as topic:
+                self.warm(topic, "records", warming_turn)
+        for shape, number in itertools.product(SHAPES, range(self.arguments.rounds)):
+            results = {}
+            for system in rotated(self.systems, number):
+                with self.topic(system, shape) as topic:
+                    topic.ask("flood", self.arguments.seconds / 15)
+                    results[system.name] = topic.measure("flood", self.arguments.seconds)
+            self.compare_all(shape.title, results)
 
     def rounds(self, topics: list[Topic], run: Callable[[Topic], Result]) -> Iterator[dict[str, Result]]:
         for number in range(self.arguments.rounds):
@@ -298,28 +288,15 @@ class Bench:
             return topic.measure("group", records)
 
         # 400 MB fit into the caches of three nodes. Of 3 GB, the caches hold only the end, which nobody reads.
-        for source, shape, written, records in (
-            ("the cache", PLAIN, 3_200_000, 3_200_000),
-            ("disk", Shape(1000, 12), 3_200_000, 2_000_000),
-        ):
+        written = int(3_200_000 * self.arguments.seconds / 30)
+        for source, shape, records in (("the cache", PLAIN, written), ("disk", Shape(1000, 12), written * 5 // 8)):
             with self.topics(shape) as topics:
                 for topic in topics:
                     topic.ask("flood", 600, written)
                     topic.ask("group", records)
                 run = read_cold if source == "disk" else lambda topic: topic.measure("group", records)
                 for results in self.rounds(topics, run):
-                    self.compare(f"a group reads from {source}, records/s", results, rate_of)
-                    self.compare_costs(f"a group reads from {source}", results)
-
-    def transactions(self) -> None:
-        with self.topics(PLAIN) as topics:
-            for topic in topics:
-                self.warm("transactions", topic, ("transact", 32, 10, 4))
-            for producers, title in ((32, "32 producers"), (1, "1 producer")):
-                command = ("transact", producers, 10, self.arguments.seconds / 6)
-                for results in self.rounds(topics, lambda topic: topic.measure(*command)):
-                    self.compare(f"{title}, commits/s", results, rate_of)
-                    self.compare_costs(f"a commit, {title}", results)
+                    self.compare_all(f"a group reads from {source}", results)
 
     def kill(self) -> None:
         def whole(topic: Topic) -> int:
@@ -341,69 +318,27 @@ class Bench:
         with self.topics(PLAIN) as topics:
             for results in self.rounds(topics, pause):
                 for name, done in results.items():
-                    seconds = done["latency_us"]["max"] / 1e6
-                    self.figures.add(SCENARIO, f"s of pause after kill -9: {name}", seconds)
-
-    def idle(self) -> None:
-        def cpu() -> list[float]:
-            return [sum(map(cpu_seconds, system.servers.pids())) for system in self.systems]
-
-        seconds = self.arguments.seconds / 3
-        with self.topics(Shape(100, 1000)) as topics:
-            for topic in topics:
-                topic.ask("flood", 600, 100_000)
-                topic.ask("close")
-            settle(10)
-            for _ in range(self.arguments.rounds):
-                before = cpu()
-                time.sleep(seconds)
-                sizes = resident_bytes({system.name: system.servers for system in self.systems})
-                results = {
-                    system.name: {"percent": (end - begin) / seconds * 100, "mib": sizes[system.name] / 2**20}
-                    for system, begin, end in zip(self.systems, before, cpu(), strict=True)
-                }
-                self.compare("idle, percent of a core", results, lambda done: done["percent"])
-                self.compare("idle, resident MiB", results, lambda done: done["mib"])
+                    self.add(f"s of pause after kill -9: {name}", done["longest_seconds"])
 
 
-def parse() -> argparse.Namespace:
+def main() -> None:
     parser = BenchParser(__doc__, SCENARIOS)
-    parser.add_argument("--nodes", type=int, choices=SHAPES, default=3, help="one node has only rate; default: 3")
-    parser.add_argument("--seconds", type=float, default=30, help="length of a turn at full speed; default: 30")
-    parser.add_argument("--long-rounds", type=positive, help="for rate, instead of --rounds")
-    parser.add_argument("--shapes", nargs="+", metavar="NAME", help="for rate, such as 100-12 or 1000-1000-lz4")
+    parser.add_argument("--nodes", type=int, choices=(1, 3), default=3, help="default: 3")
+    parser.add_argument("--seconds", type=float, default=30, help="of a turn of rate; scales the others; default: 30")
     parser.add_argument("--cold", action="store_true", help="skip the warm-up, to test the benchmark itself")
     arguments = parser.parse()
     if arguments.seconds <= 0:
         parser.error("--seconds must be above 0")
-    shapes = {shape.name: shape for shape in SHAPES[arguments.nodes]}
-    if unknown := set(arguments.shapes or ()) - set(shapes):
-        parser.error(f"no shape '{unknown.pop()}'; there are {', '.join(shapes)}")
-    arguments.shapes = [shapes[name] for name in arguments.shapes or shapes]
-    if not namespaces.is_isolated() and (reason := obstacle()):
-        parser.error(reason)
-    return arguments
-
-
-def main() -> int:
-    arguments = parse()
-    if not namespaces.is_isolated():
-        jars("kafka")
-        os.environ[CLASSPATH] = maven.build(PROJECTS.parent / "java", BUILD / "client")
-        return namespaces.run_isolated()
-    # The first process of a namespace ignores signals that it does not handle.
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    if arguments.nodes == 1 and "kill" in arguments.scenarios:
+        parser.error("kill needs three nodes; name the other scenarios")
+    isolate(lambda: jars("kafka"))
     with tempfile.TemporaryDirectory(dir=arguments.directory) as directory, contextlib.ExitStack() as stack:
         bench = Bench(arguments, directory, stack)
-        if arguments.scenarios != ["defaults"]:
-            bench.warm_all()
-        # A killed broker starts cold, so the kills come last.
-        for scenario in sorted(arguments.scenarios, key="kill".__eq__) if bench.is_cluster else ["rate"]:
+        for scenario in sorted(arguments.scenarios, key=SCENARIOS.index):
+            bench.scenario = scenario
             getattr(bench, scenario)()
         bench.figures.summary()
-    return 0
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Starts the servers that peers_bench.py compares. docs/internals/benchmarks.md explains their settings.
+"""Starts one server of Kafka or of Pravega, with its data on disk.
 
 The peers use their usual ports, and Pravega's controller listens on all addresses. So these classes run only inside
-the benchmark's own network namespace.
+a network namespace.
 """
 
 import base64
@@ -60,11 +60,11 @@ class JavaProcesses:
         path.write_text("\n".join([*lines, ""]))
         return path
 
-    def launch(self, name, *arguments, talks=False, program=None):
-        """With `talks`, the caller writes to the process and reads its answers. `program` runs instead of Java."""
+    def launch(self, name, *arguments, talks=False):
+        """With `talks`, the caller writes to the process and reads its answers."""
         with open(self.directory / f"{name}.log", "ab") as log:
             self.processes[name] = subprocess.Popen(
-                [*([program] if program else self.java), *arguments],
+                [*self.java, *arguments],
                 cwd=self.directory,
                 stdin=subprocess.PIPE if talks else subprocess.DEVNULL,
                 stdout=subprocess.PIPE if talks else log,

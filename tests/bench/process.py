@@ -32,12 +32,6 @@ def status(pid):
     }
 
 
-def written_bytes(pid: int) -> int:
-    """The bytes that the process has sent to disks, directly or through the page cache."""
-    with open(f"/proc/{pid}/io", encoding="utf-8") as file:
-        return int(dict(line.split(":") for line in file)["write_bytes"])
-
-
 def disk_bytes(directory):
     """Returns the disk space of the files in the directory, which may be created and deleted during the call."""
     total = 0

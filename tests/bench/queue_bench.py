@@ -2,34 +2,26 @@
 # SPDX-License-Identifier: Apache-2.0
 """queue_bench.py DIRECTORY: share groups on one partition, with Kafka's Java client and its defaults.
 
-  order     32 workers of 10 ms keep 200 keys in order, compared with one ordinary consumer.
-  rate      Four workers without order and without work drain records of 100 bytes, from Millrace and from Kafka.
-  failover  Four such workers run at full speed on three nodes, and then the partition's node is killed.
-  story     On three nodes the load rises, workers join, and the partition's node is killed. It gives the manual's plot.
-  join      A second member joins a consumer group on 12 partitions, and waits for its own, on Millrace and on Kafka.
-  cost      The CPU time of server and worker for a record of 100 bytes: the C++ client, and confluent-kafka's consumer.
-  idle      The CPU time of the server and of `millrace work --parallel 64` on an empty queue.
+  order  32 workers of 10 ms keep 200 keys in order, compared with one ordinary consumer.
+  rate   Four workers without order and without work drain records of 100 bytes, from Millrace and from Kafka.
+  story  On three nodes the load rises, workers join, and the partition's node is killed. It gives the manual's plot.
 
-The story and the failover, which follows ten minutes of load, run only in the first round.
+The story runs only in the first round.
 Rates leave out the first half of the records, in which Java compiles. MILLRACE names the executable.
 Run it with build/venv/bin/python.
 """
 
 import argparse
 import itertools
-import os
-import statistics
 import subprocess
 import tempfile
 import time
 from unittest import mock
 
-from bench_server import load_program
 from figures import BenchParser, Figures, positive
-from process import cpu_seconds
 
-from lib import ROOT, kafka
-from lib.harness import MILLRACE, spawn
+from lib import kafka
+from lib.harness import spawn
 from lib.kafka import NO_DELAY, Program, leaders
 from lib.queues import QueueCase, disorders, keyed_lines
 
@@ -37,16 +29,6 @@ KEYS = 200
 LONE_BROKER = {
     f"share.coordinator.state.topic.{name}": 1 for name in ("replication.factor", "min.isr", "num.partitions")
 }
-SHARE_CONSUMER = """
-import sys
-from confluent_kafka import ShareConsumer
-with ShareConsumer({"bootstrap.servers": sys.argv[1], "group.id": sys.argv[2]}) as consumer:
-    consumer.subscribe(["jobs"])
-    left = int(sys.argv[3])
-    while left > 0:
-        left -= len(consumer.poll(1))
-    consumer.commit_sync()
-"""
 
 
 def total_of(workers: Program) -> int:
@@ -103,89 +85,11 @@ class Run(QueueCase):
             self.brokers = self.real_broker(LONE_BROKER)
         self.figures.add("rate", "rate without order / that of Kafka's share groups", ours / self.drain("Kafka"))
 
-    def cost(self) -> None:
-        server, records = self.kafka_server(), 1_000_000
-        self.create_topic("jobs", 1)
-        self.produce(records, KEYS, size=100)
-        # Otherwise the first worker would pay for the tiering.
-        self.cli("storage", "flush")
-        costs = {}
-        for name, command in (
-            ("C++", [load_program("queue_drain"), self.controller]),
-            ("Kafka", [kafka.installed("venv/bin/python"), "-c", SHARE_CONSUMER, self.brokers]),
-        ):
-            self.create_queue(name.strip("+"), "--order", "none")
-            before = cpu_seconds(server.process.pid) + sum(os.times()[2:4])
-            subprocess.run([*command, name.strip("+"), str(records)], check=True)
-            costs[name] = (cpu_seconds(server.process.pid) + sum(os.times()[2:4]) - before) * 1e6 / records
-            self.figures.add("cost", f"us of CPU for a record, {name}", costs[name])
-        self.figures.add("cost", "C++ worker / Kafka's share consumer", costs["C++"] / costs["Kafka"], at_most=1.2)
-
-    def idle(self) -> None:
-        server, seconds = self.kafka_server(), 30
-        self.create_topic("jobs", 1)
-        self.create_queue("g")
-        self.produce(1, 1)
-        words = ("work", "kafka/g", "--controller", self.controller, "--parallel", "64", "--", "echo", "{}")
-        workers = self.program("idle", [MILLRACE, *words])
-        workers.wait_for(workers.events, "its first record")
-        before = cpu_seconds(server.process.pid) + cpu_seconds(workers.process.pid)
-        time.sleep(seconds)
-        used = cpu_seconds(server.process.pid) + cpu_seconds(workers.process.pid) - before
-        self.figures.add("idle", "% of a core for 64 idle workers and their server", 100 * used / seconds, at_most=1)
-
-    def join_time(self, system: str) -> float:
-        kafka.kcat(self.brokers, "-P", "-t", "jobs", stdin=b"first\n")
-        source = ROOT / "tests/system/kafka/java/JoinTimes.java"
-        members = self.program("joins", kafka.java(source, self.brokers, "jobs"))
-        members.wait_for(lambda: len(members.events()) == 8, "all joins")
-        members.close()
-        seconds = statistics.mean(one["seconds"] for one in members.events())
-        self.figures.add("join", f"s until a new member has its partitions, {system}", seconds)
-        return seconds
-
-    def join(self) -> None:
-        server = self.kafka_server("--kafka-partitions", "12")
-        ours = self.join_time("Millrace")
-        server.kill()
-        self.brokers = self.real_broker({"num.partitions": 12})
-        self.figures.add("join", "a new member's wait / that with Kafka", ours / self.join_time("Kafka"))
-
     def writer(self) -> subprocess.Popen:
         words = ("write", "kafka/jobs", "--key-field", "1")
         writer = self.enterContext(spawn(*words, controller=self.controller, stdin=subprocess.PIPE, bufsize=0))
         self.addCleanup(writer.kill)
         return writer
-
-    def failover(self) -> None:
-        nodes = self.kafka_cluster()
-        self.create_topic("jobs", 1)
-        writer, lines, written = self.writer(), keyed_lines(10_000, KEYS), 0
-        owner = leaders(self.brokers, "jobs")[0]
-        workers = self.workers("java", "fast", 4, 0, 0, "count")
-        writer.stdin.write(lines)
-        written += 10_000
-        workers.wait_for(lambda: total_of(workers), "its first records")
-        until = time.monotonic() + self.arguments.seconds
-        # The backlog must outlast the kill, or the writer's pause would count.
-        while (is_short := written < total_of(workers) + 1_000_000) or time.monotonic() < until:
-            if is_short:
-                writer.stdin.write(lines)
-                written += 10_000
-            else:
-                time.sleep(0.01)
-            if time.monotonic() > until + 5:
-                break
-        before = total_of(workers)
-        nodes.kill(owner)
-        workers.wait_for(lambda: total_of(workers) >= written, "all records")
-        moves = {
-            one["total"]: one["at"] for one in reversed(workers.events()) if before <= one["total"] < written - 5000
-        }
-        pause = max(b - a for a, b in itertools.pairwise(sorted(moves.values()))) / 1e6
-        self.figures.add("failover", "s at full speed before the kill", self.arguments.seconds)
-        self.figures.add("failover", "records before the kill", before)
-        self.figures.add("failover", "s of the workers' pause after kill -9", pause)
 
     def story(self) -> None:
         nodes = self.kafka_cluster()
@@ -227,13 +131,12 @@ class Run(QueueCase):
 
 
 def main() -> None:
-    parser = BenchParser(__doc__, ("order", "rate", "failover", "story", "join", "cost", "idle"))
-    parser.add_argument("--millions", type=positive, default=5, help="of records for the rate; default: 5")
-    parser.add_argument("--seconds", type=positive, default=600, help="before the failover; default: 600")
+    parser = BenchParser(__doc__, ("order", "rate", "story"))
+    parser.add_argument("--millions", type=positive, default=3, help="of records for the rate; default: 3")
     arguments = parser.parse()
     figures = Figures(arguments.json)
     for number, name in itertools.product(range(arguments.rounds), arguments.scenarios):
-        if number > 0 and name in ("failover", "story"):
+        if number > 0 and name == "story":
             continue
         run = Run(arguments, figures)
         try:

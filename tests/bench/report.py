@@ -9,13 +9,12 @@ Runs the parts one after the other, by default all, and writes these files into 
     PART.log        what each program printed
 
 --quick runs short versions that test the report itself, and their figures mean nothing. The benchmarks need 30 GB of
-disk (8 with --quick) below OUT_DIRECTORY or --work, and remove their data at the end. A whole run takes over four hours
-on two cores. Run it through report.sh, which builds first, or set MILLRACE to an executable in a build directory.
+disk (8 with --quick) below OUT_DIRECTORY or --work, and remove their data at the end. A whole run should take under an
+hour on two cores. Run it through report.sh, which builds first, or set MILLRACE to an executable in a build directory.
 
-With --publish, each finished part also goes into docs/figures/data, and from there into the README and the manual.
-It does not start if the machine cannot run a chosen part, and fails if a part lacks a figure that the pages show.
---resume may use the same OUT_DIRECTORY again, and replaces its files. --pages measures nothing, and takes no
-OUT_DIRECTORY.
+With --publish, each finished part replaces its data in docs/figures/data, and so its figures in the README and the
+manual. It does not start if the machine cannot run a chosen part, and a part fails if it lacks a figure that the pages
+show. --pages measures nothing, and takes no OUT_DIRECTORY.
 """
 
 import argparse
@@ -29,11 +28,9 @@ import tempfile
 import time
 from collections.abc import Iterator
 from pathlib import Path
+from typing import NamedTuple
 
 import contained
-import peers_bench
-import peers_clusters
-import postgres
 import report_data
 import report_pages
 from bench_server import MILLRACE, load_program, machine, version
@@ -41,214 +38,70 @@ from figures import machine_text, number, read_samples, summed_up, target_text, 
 from process import machine_cpu_seconds
 from report_data import Refusal
 
-from lib import ROOT
+from lib import ROOT, namespaces
 from lib.history import CHECK_HISTORY
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 GIGABYTE = 10**9
 DISK_BYTES = 30 * GIGABYTE
 QUICK_DISK_BYTES = 8 * GIGABYTE
-ROUNDS_MIN = 5
+ROUNDS_MIN = 3
 # The machine is busy if other work takes this share of a core in each of some seconds.
 BUSY_CORES = 0.2
 BUSY_SECONDS = 10
 # A part that takes longer than this for each round hangs. The longest one needs less than half of it.
-ROUND_MINUTES_MAX = 40
+ROUND_MINUTES_MAX = 15
 JAVA = ("java", "mvn")
-KAFKA_QUICK = ("--cold", "--seconds", "1", "--shapes", "100-12")
-BYTES = ("storage", "network")
-BURSTS = ("disks", "--rounds", "1")
+KAFKA = (*JAVA, "kcat")
 
 
-class Part:
-    """One run of a measuring program.
+class Part(NamedTuple):
+    """One run of a measuring program, with its arguments, and those that a quick report adds."""
 
-    `rounds` is the number of the program's rounds for each round of the report, or 0 if it has no such option.
-    """
+    name: str
+    program: str
+    whole: str = ""
+    quick: str = ""
+    needs: tuple[str, ...] = ()
+    is_isolated: bool = False
+    # One round suffices for a part that counts bytes.
+    runs_once: bool = False
 
-    def __init__(self, name, program, whole=(), quick=(), rounds=1, needs=()):
-        self.name = name
-        self.program = program
-        self.whole = whole
-        self.quick = quick
-        self.rounds = rounds
-        self.needs = needs
+    def obstacle(self) -> str | None:
+        """Returns why the part cannot run on this machine."""
+        if missing := [os.fspath(tool) for tool in self.needs if not shutil.which(tool)]:
+            return f"this machine lacks {' and '.join(missing)}"
+        return namespaces.obstacle() if self.is_isolated else None
 
-    def obstacle(self, _directory):
-        """Returns why the part cannot run on this machine, or None."""
-        missing = [tool for tool in self.needs if not shutil.which(tool)]
-        return f"this machine lacks {' and '.join(missing)}" if missing else None
-
-    def command(self, directory, samples, arguments):
+    def command(self, directory: str, samples: str, arguments: argparse.Namespace) -> list[str]:
         # Some programs need the tests' packages.
         python = shutil.which(ROOT / "build/venv/bin/python") or sys.executable
         command = [os.fspath(python), "-B", os.path.join(HERE, self.program + ".py"), directory, "--json", samples]
-        command += self.quick if arguments.quick else self.whole
-        return command + (["--rounds", str(self.rounds * arguments.rounds)] if self.rounds else [])
+        command += ["--rounds", str(1 if self.runs_once else arguments.rounds)]
+        return command + f"{self.whole} {self.quick if arguments.quick else ''}".split()
 
-    def labelled(self, sample):
+    def labelled(self, sample: dict) -> dict:
         """Several programs have a scenario such as `rate`, so the report puts the part's name before it."""
-        if sample["scenario"] == self.name:
-            return sample
         return {**sample, "scenario": f"{self.name}: {sample['scenario']}"}
 
 
-class Isolated(Part):
-    """Runs Java programs in a network namespace."""
-
-    def obstacle(self, directory: str) -> str | None:
-        return super().obstacle(directory) or peers_bench.obstacle()
-
-
-class ClusterPeers(Isolated):
-    def obstacle(self, directory: str) -> str | None:
-        return super().obstacle(directory) or peers_clusters.obstacle()
-
-
-class TransactionPeers(Isolated):
-    def obstacle(self, directory: str) -> str | None:
-        return super().obstacle(directory) or postgres.obstacle(directory)
-
-
-def client(name, whole=(), quick=()):
-    return Part("client-" + name, "client_bench", (*whole, name), (*quick, name))
-
-
+# All parts together must stay under an hour; docs/internals/benchmarks.md lists their times.
 PARTS = [
-    client("rate", quick=("--events", "500000")),
-    client("lone"),
-    client("closed", whole=("--closed-events", "150000"), quick=("--closed-events", "50000")),
-    client("bulk", quick=("--bulk-gb", "0.5")),
-    client("tail"),
-    client("read", quick=("--events", "500000", "--old-events", "50000")),
-    client("fan_out", quick=("--fan-out-scale", "0.1")),
-    client("lines", whole=("--lines-mb", "400"), quick=("--lines-mb", "20")),
-    client("start", quick=("--log-mib", "64")),
-    Part("idle", "client_bench", ("idle",), ("idle",)),
+    Part("server", "client_bench", quick="--scale 0.02"),
+    Part("kafka-cluster", "kafka_bench", "defaults read kill", "--cold --seconds 3", KAFKA, is_isolated=True),
+    Part("kafka-server", "kafka_bench", "rate --nodes 1 --seconds 15", "--cold --seconds 1", KAFKA, is_isolated=True),
+    Part("replay", "replay_bench", quick="--megabytes 50 --partitions 16", needs=("kcat",)),
+    Part("bytes", "bytes_bench", quick="--megabytes 5 --windows 1", needs=KAFKA, is_isolated=True, runs_once=True),
+    Part("elastic", "flink_bench", needs=JAVA, is_isolated=True),
+    Part("failover", "failover_bench", needs=(*JAVA, CHECK_HISTORY), is_isolated=True),
+    Part("queues", "queue_bench", quick="--millions 1", needs=KAFKA),
     Part(
-        "segments-curve",
-        "many_segments_bench",
-        ("curve",),
-        ("curve", "--seconds", "1", "--segments", "10", "1000"),
-    ),
-    Part(
-        "segments-capacity",
-        "many_segments_bench",
-        ("capacity", "--gigabytes", "1"),
-        ("capacity", "--gigabytes", "0.1", "--segments", "10", "1000"),
-    ),
-    Part("segments-idle", "many_segments_bench", ("idle",), ("idle", "--segments", "1000")),
-    Part("catch_up", "catch_up_bench", (), ("--gigabytes", "0.5", "--alone-seconds", "2")),
-    Part("replay", "replay_bench", (), ("--megabytes", "100", "--backlog", "100", "--loops", "1"), needs=["kcat"]),
-    Isolated(
-        "bytes",
-        "bytes_bench",
-        BYTES,
-        (*BYTES, "--megabytes", "10", "--windows", "2", "--warm-ups", "0"),
-        needs=["kcat"],
-    ),
-    # This part only counts bytes, and its pauses take ten minutes, so it has one round.
-    Isolated(
-        "bursts",
-        "bytes_bench",
-        BURSTS,
-        (*BURSTS, "--bursts", "2", "--burst-megabytes", "20", "--pause-seconds", "1"),
-        rounds=0,
-    ),
-    Part("compaction", "compaction_bench", (), ("--megabytes", "200", "--alone-seconds", "2")),
-    Part("scale-pause", "scale_pause_bench", (), ("--scales", "3")),
-    Part(
-        "transactions",
-        "transaction_bench",
-        ("costs",),
-        ("--seconds", "1", "costs"),
-        needs=[load_program("transaction")],
-    ),
-    TransactionPeers(
-        "transaction-peers",
-        "transaction_bench",
-        ("kafka", "pravega", "postgresql"),
-        ("--seconds", "1", "--warm-ups", "0", "postgresql"),
-        needs=[load_program("transaction")],
-    ),
-    Part(
-        "kills",
-        "kills_bench",
-        (),
-        ("--client-kills", "1", "--raw-kills", "2"),
-        rounds=0,
-        needs=[CHECK_HISTORY],
-    ),
-    Isolated("peers", "peers_bench", (), ("--seconds", "0.2", "--warm-ups", "0", "java-1", "cpp-lone")),
-    ClusterPeers(
-        "cluster-peers",
-        "cluster_peers_bench",
-        (),
-        ("--seconds", "0.2", "--warm-ups", "0", "steady"),
-    ),
-    Isolated("kafka-defaults", "kafka_bench", ("defaults",), ("--cold", "--seconds", "5", "defaults"), needs=["kcat"]),
-    Isolated(
-        "kafka-cluster",
-        "kafka_bench",
-        ("rate", "read", "transactions", "kill", "idle"),
-        ("rate", *KAFKA_QUICK),
-    ),
-    Isolated("kafka-server", "kafka_bench", ("--nodes", "1"), (*KAFKA_QUICK, "--nodes", "1")),
-    Part("estate", "estate_bench", (), ("--topics", "40", "--seconds", "2"), needs=["java"]),
-    Part(
-        "queues",
-        "queue_bench",
-        (),
-        ("--millions", "1", "--seconds", "5"),
-        needs=(*JAVA, "kcat", load_program("queue_drain")),
-    ),
-    Part("state-cost", "state_bench", ("cost",), ("cost", "--cost-millions", "1"), needs=[load_program("state")]),
-    Part(
-        "state-peers",
+        "state",
         "state_bench",
-        ("rate", "takeover"),
-        ("rate", "takeover", "--millions", "1", "--keys", "100000"),
-        needs=(*JAVA, "kcat", load_program("state")),
+        "cost rate --millions 4",
+        "--millions 1 --cost-millions 1",
+        (*KAFKA, load_program("state")),
     ),
-    Isolated("java-client", "java_client_bench", (), ("--seconds", "0.2", "--warm-ups", "0", "--segments", "1")),
-    Isolated("elastic", "flink_bench", ("follow",), ("follow",)),
-    Isolated(
-        "flink",
-        "flink_bench",
-        ("--events", "3000000", "history", "copy", "failover"),
-        ("--epochs", "50", "history"),
-    ),
-    Part("controller", "controller_bench", (), ("--streams", "200"), needs=[load_program("controller")]),
-    Part(
-        "tables",
-        "table_bench",
-        ("--keys", "0"),
-        ("--keys", "0", "--seconds", "0.5"),
-        needs=("etcd", "redis-server", "redis-benchmark", load_program("table_puts")),
-    ),
-    Part("table-keys", "table_bench", ("--rounds", "0"), ("--rounds", "0", "--keys", "10000"), rounds=0),
-    Part("http", "http_bench", (), ("--events", "400000")),
-    Part("jobs", "jobs_bench", (), ("--events", "5000", "--streams", "5")),
-    Part("security", "security_bench", ("--scale", "2"), ("--scale", "0.1")),
-    Part(
-        "cluster",
-        "cluster_bench",
-        ("--events", "3000000", "--seconds", "10", "--published"),
-        ("--events", "200000", "--untiered-mb", "8", "--seconds", "2"),
-        needs=JAVA,
-    ),
-    Part("loops", "loops_bench", (), (), needs=["java", "kcat"]),
-    Part(
-        "year",
-        "year_bench",
-        (),
-        ("--days", "30", "--windows", "1", "--streams", "20"),
-        rounds=0,
-        needs=[load_program("year")],
-    ),
-    # The targets of failover hold for the median of ten faults.
-    Isolated("failover", "failover_bench", ("--pravega-rounds", "3"), rounds=2, needs=[CHECK_HISTORY]),
-    Part("outage", "outage_bench", (), ("--outage-seconds", "15"), needs=JAVA),
 ]
 NAMES = [part.name for part in PARTS]
 
@@ -257,7 +110,7 @@ def parse(words=None):
     parser = argparse.ArgumentParser(
         prog="report.sh", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("out", nargs="?", metavar="OUT_DIRECTORY", help="new or empty, unless --resume")
+    parser.add_argument("out", nargs="?", metavar="OUT_DIRECTORY", help="new or empty")
     parser.add_argument("parts", nargs="*", metavar="PART", help=" ".join(NAMES))
     parser.add_argument(
         "--rounds", type=int, help=f"at least {ROUNDS_MIN}, unless --quick; default {ROUNDS_MIN}, with --quick 1"
@@ -266,13 +119,10 @@ def parse(words=None):
     parser.add_argument("--work", metavar="DIRECTORY", help="on the disk that is measured; default OUT_DIRECTORY")
     parser.add_argument("--check", action="store_true", help="only look whether arguments and disk are right")
     parser.add_argument("--publish", action="store_true", help="write the figures into the README and the manual")
-    parser.add_argument("--resume", action="store_true", help="with --publish: skip what this commit has measured")
     parser.add_argument("--pages", action="store_true", help="only write the pages again from their data")
     arguments = parser.parse_intermixed_args(words)
     if arguments.quick and arguments.publish:
         parser.error("the figures of a --quick run mean nothing, so they cannot be published")
-    if arguments.resume and not arguments.publish:
-        parser.error("--resume needs --publish")
     if arguments.pages:
         if arguments.out:
             parser.error("--pages takes no OUT_DIRECTORY")
@@ -285,12 +135,7 @@ def parse(words=None):
         arguments.rounds = 1 if arguments.quick else ROUNDS_MIN
     if arguments.rounds < (1 if arguments.quick else ROUNDS_MIN):
         parser.error(f"--rounds {arguments.rounds}: medians need at least {ROUNDS_MIN} rounds")
-    resumes = arguments.resume and os.path.exists(os.path.join(arguments.out, "samples.jsonl"))
-    if (
-        not resumes
-        and os.path.exists(arguments.out)
-        and (not os.path.isdir(arguments.out) or os.listdir(arguments.out))
-    ):
+    if os.path.exists(arguments.out) and (not os.path.isdir(arguments.out) or os.listdir(arguments.out)):
         parser.error(f"'{arguments.out}' exists and is not an empty directory")
     if arguments.work and not os.path.isdir(arguments.work):
         parser.error(f"--work '{arguments.work}' is not a directory")
@@ -310,7 +155,7 @@ def parse(words=None):
 
 def run_part(part, arguments, directory):
     """Runs the part. Returns its samples, and the reason why it has none, or None."""
-    if reason := part.obstacle(directory):
+    if reason := part.obstacle():
         return [], f"{part.name}: {'FAILED' if arguments.publish else 'left out'}, because {reason}"
     begin = time.monotonic()
     samples_path = os.path.join(directory, "samples.jsonl")
@@ -342,9 +187,9 @@ def busy_cores() -> float:
     return cores
 
 
-def check_parts(parts: list[Part], directory: str) -> None:
-    """A run takes hours, so it names all obstacles at its start."""
-    if lines := [f"  {part.name}: {reason}" for part in parts if (reason := part.obstacle(directory))]:
+def check_parts(parts: list[Part]) -> None:
+    """A run takes long, so it names all obstacles at its start."""
+    if lines := [f"  {part.name}: {reason}" for part in parts if (reason := part.obstacle())]:
         raise Refusal("\n".join(["some parts cannot run:", *lines, "Remove the causes, or name only other parts"]))
 
 
@@ -356,14 +201,9 @@ def measure_parts(root: Path, arguments: argparse.Namespace, directory: str, rep
         report["notes"].append(text)
 
     commit = report_data.code_commit(root) if arguments.publish else ""
-    parts = []
-    for part in (part for part in PARTS if part.name in (arguments.parts or NAMES)):
-        if arguments.resume and report_pages.lacking(root, part.name, commit) == []:
-            note(f"{part.name}: skipped, because commit {commit} has measured it")
-        else:
-            parts.append(part)
+    parts = [part for part in PARTS if part.name in (arguments.parts or NAMES)]
     if arguments.publish:
-        check_parts(parts, directory)
+        check_parts(parts)
     for part in parts:
         if cores := 0 if arguments.quick else busy_cores():
             note(f"{part.name}: the machine is busy; other work takes {cores:.1f} cores")
@@ -377,9 +217,11 @@ def measure_parts(root: Path, arguments: argparse.Namespace, directory: str, rep
                 raise Refusal(f"the tree has left commit {commit} during the part '{part.name}'")
             date = datetime.date.today().isoformat()
             run = {"commit": commit, "date": date, "machine": report["machine"], "busy": bool(cores)}
-            report_pages.publish(root, part.name, run, report_data.records_of(part.name, samples))
-            if lacking := report_pages.lacking(root, part.name, commit):
+            records = report_data.records_of(part.name, samples)
+            if lacking := report_pages.lacking(root, part.name, records):
                 note(f"{part.name}: FAILED to give {'; '.join(f'{one.scenario} {one.name}' for one in lacking)}")
+            else:
+                report_pages.publish(root, part.name, run, records)
 
 
 def markdown(report):
@@ -418,13 +260,11 @@ def main(arguments, root=ROOT):
         # An interrupted run may have left the pages behind their data.
         report_pages.write_pages(root)
     samples = os.path.join(os.path.abspath(arguments.out), "samples.jsonl")
-    notes = []
+    notes, begin = [], time.monotonic()
     with (
         open(samples, "w", buffering=1, encoding="utf-8") as file,
         tempfile.TemporaryDirectory(dir=os.path.abspath(arguments.work), prefix="report-") as directory,
     ):
-        # PostgreSQL may run as another user.
-        os.chmod(directory, 0o711)
         report = {
             "version": version(),
             "date": datetime.date.today().isoformat(),
@@ -442,7 +282,7 @@ def main(arguments, root=ROOT):
     missed = sum(1 for figure in figures if figure["met"] is False)
     print(
         f"{len(figures)} figures, {sum(1 for figure in figures if figure['met'])} targets met and {missed} "
-        f"missed: {arguments.out}/figures.md"
+        f"missed, in {(time.monotonic() - begin) / 60:.0f} minutes: {arguments.out}/figures.md"
     )
     # These notes have scrolled out of sight during the run.
     for note in notes:

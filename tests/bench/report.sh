@@ -1,10 +1,9 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# report.sh OUT_DIRECTORY [--rounds N] [--quick] [--work DIRECTORY] [--publish [--resume]] [PART...]: measures Millrace against what bounds
-# it and against its peers on this machine, and writes figures.md (report.py says how). Builds what is measured, unless MILLRACE names an
-# executable in a build directory. Leaves out the figures that need Redis, etcd, PostgreSQL or Java if these are missing. --publish installs
-# these and gnuplot, and writes the figures into the README and the manual.
+# report.sh OUT_DIRECTORY [--rounds N] [--quick] [--work DIRECTORY] [--publish] [PART...]: measures Millrace on this
+# machine, and writes figures.md (report.py says how). Builds what is measured, unless MILLRACE names an executable in a
+# build directory. --publish installs the tools, and writes the figures into the README and the manual.
 # report.sh --pages: writes the pages again from their data.
 set -euo pipefail
 bench=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -18,11 +17,10 @@ esac
 python3 -B "$bench/report.py" --check "$@"
 if [[ " $* " == *" --publish "* ]]; then
     [[ -n ${MILLRACE:-} ]] || "$root/scripts/install-build.sh"
-    install_packages "packages of the peers" install-peers.log zookeeper iproute2 nftables redis-server etcd-server \
-        postgresql gnuplot-nox
+    install_packages "packages of the benchmarks" install-bench.log zookeeper iproute2 nftables kcat gnuplot-nox
 fi
 if [[ -z ${MILLRACE:-} ]]; then
-    "$root/scripts/build.sh" release millrace millrace_check_history millrace_{controller,transaction,table_puts,queue_drain,state,year}_bench
+    "$root/scripts/build.sh" release millrace millrace_check_history millrace_state_bench
     export MILLRACE=$root/build/release/bin/millrace
 fi
 exec python3 -B "$bench/report.py" "$@"

@@ -1,18 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
 """The raw data of the published figures: docs/figures/data/PART.jsonl for each part of report.py.
 
-A file holds one or more runs. A run is a line with `commit`, `date`, `machine` and `rounds`, followed by a line for
-each figure. A figure has its target, and either `values`, one for each round, or the `points` of a curve. If it also
-has `rounds`, only its lowest, median and highest value were kept.
+A run is a line with `commit`, `date` and `machine`, followed by a line for each figure. A figure has its target, and
+either `values`, one for each round, or the `points` of a curve. A file can hold several runs.
 
-A run without a commit has no values. It holds the targets of figures that are not measured yet, and marks those that
-an earlier, unrecorded run `missed`.
+A run without a commit has no values. It holds the targets of figures that are not measured yet.
 """
 
 import json
-import statistics
 import subprocess
-from collections.abc import Collection, Iterable
+from collections.abc import Iterable
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -72,11 +69,6 @@ def records_of(part: str, samples: Iterable[Record]) -> dict[Figure, Record]:
     return records
 
 
-def rounds_of(records: dict[Figure, Record]) -> int:
-    """A few figures of a run are measured only once, so the most frequent count decides."""
-    return statistics.mode([len(record["values"]) for record in records.values() if "values" in record] or [1])
-
-
 def write(path: Path, text: str) -> None:
     """An interrupted run leaves the old file or the new one."""
     path.parent.mkdir(parents=True, exist_ok=True)
@@ -88,19 +80,8 @@ def write(path: Path, text: str) -> None:
         partial.unlink(missing_ok=True)
 
 
-def add_run(root: Path, part: str, run: Record, records: dict[Figure, Record], shown: Collection[Figure]) -> None:
-    """A figure that the new run lacks stays, with its own run, if it is shown or comes from the same commit."""
-    results = [
-        result
-        for figure, result in load(root).items()
-        if figure.part == part and figure not in records and (figure in shown or result.run["commit"] == run["commit"])
-    ]
-    results += [Result({**run, "rounds": rounds_of(records)}, record) for record in records.values()]
-    lines, previous = [], None
-    for result in results:
-        lines += [result.record] if result.run == previous else [result.run, result.record]
-        previous = result.run
-    write(root / DIRECTORY / f"{part}.jsonl", "".join(json.dumps(line) + "\n" for line in lines))
+def replace_part(root: Path, part: str, run: Record, records: Iterable[Record]) -> None:
+    write(root / DIRECTORY / f"{part}.jsonl", "".join(json.dumps(line) + "\n" for line in (run, *records)))
 
 
 def git(root: Path, *words: str) -> str:
@@ -135,7 +116,7 @@ def check_executable(root: Path, version: str) -> None:
     """`version` is the first line of `millrace version`. Pages and scripts may have changed since the build."""
     built = version.partition("(commit ")[2].removesuffix(")")
     commit = built.removesuffix("-dirty")
-    # A resumed run builds beside its own uncommitted figures, which makes the build dirty.
+    # A second run builds beside its own uncommitted figures, which makes the build dirty.
     is_committed = commit and (commit == built or any(path.startswith(MANUAL) for path in changed_paths(root)))
     sources = (":!docs", ":!*.md", ":!*.py", ":!*.sh")
     if not is_committed or git(root, "diff", "--name-only", "--end-of-options", commit, "HEAD", "--", *sources):

@@ -15,8 +15,7 @@ import plots
 import report_data
 from figures import machine_text, short, spread, table
 from report_data import Data, Figure, Record, Refusal, Result
-from report_layout import Table, Text
-from report_tables import COUNTS, HEADLINES, RATES, TABLES, YEAR_FIGURES, curve_figure, elastic, year
+from report_tables import HEADLINES, TABLES, Table, Text, elastic
 from report_targets import targeted, targets_table
 
 # The package lib, which the imports above load, puts scripts/ on the path.
@@ -25,7 +24,6 @@ import flink_demo
 PAGES = (
     "README.md",
     "docs/performance.md",
-    "docs/peers.md",
     "docs/use/queues.md",
     "docs/internals/benchmarks.md",
     "docs/internals/targets.md",
@@ -40,34 +38,12 @@ class Plot(NamedTuple):
     draw: Callable[[Path, dict[Figure, Record]], object]
 
 
-def draw_segments(path: Path, records: dict[Figure, Record]) -> None:
-    def spread_of(what: str, rate: int, segments: int) -> tuple[float, float, float]:
-        values = records[curve_figure(what, rate, segments)]["values"]
-        return statistics.median(values), min(values), max(values)
-
-    plots.plot_segments(path, COUNTS, RATES, spread_of)
-
-
-def draw_year(path: Path, records: dict[Figure, Record]) -> None:
-    plots.plot_year(path, {figure.name: record["points"] for figure, record in records.items()})
-
-
 def draw_flink(path: Path, records: dict[Figure, Record]) -> None:
     (record,) = records.values()
     path.write_text(flink_demo.plot([flink_demo.Sample(*point) for point in record["points"]]), encoding="utf-8")
 
 
 PLOTS = {
-    "segments.svg": Plot(
-        "Throughput and latency from 10 to 100,000 segments",
-        [curve_figure(what, rate, n) for what in ("e/s", "p50, ms", "p99, ms") for rate in RATES for n in COUNTS],
-        draw_segments,
-    ),
-    "year.svg": Plot(
-        "Storage, memory, ZooKeeper and takeovers over a year",
-        [year(figure.title) for figure in YEAR_FIGURES if figure.plotted],
-        draw_year,
-    ),
     "queue.svg": Plot(
         "The load rises, workers join, the backlog falls, and a node dies",
         [Figure("queues", "story", "seconds, load, finished, backlog, workers and nodes")],
@@ -93,24 +69,33 @@ def span(values: Iterable, text: Callable[..., str] = str) -> str:
 
 
 def origin_lines(data: Data) -> str:
-    """A line for each commit and machine, the newest first, with the parts that were measured there."""
-    origins: dict[tuple[str, str, bool], list[tuple[str, Record]]] = {}
-    runs = [(figure.part, result.run) for figure, result in data.items() if result.run["commit"]]
-    for part, run in sorted(runs, key=lambda each: each[1]["date"], reverse=True):
-        origins.setdefault((run["commit"], machine_text(run["machine"]), run.get("busy", False)), []).append(
-            (part, run)
-        )
+    """A line for each commit and machine, the newest first, with the scenarios that were measured there."""
+    origins: dict[tuple[str, str, bool], Data] = {}
+    measured = [(figure, result) for figure, result in data.items() if result.run["commit"]]
+    for figure, (run, record) in sorted(measured, key=lambda each: each[1].run["date"], reverse=True):
+        origin = (run["commit"], machine_text(run["machine"]), run.get("busy", False))
+        origins.setdefault(origin, {})[figure] = Result(run, record)
     lines = []
-    for (commit, machine, is_busy), parts in origins.items():
-        line = f"- Commit {commit}, {span(run['date'] for _, run in parts)}, on {machine}"
-        if limits := [run["machine"]["limits"] for _, run in parts if "limits" in run["machine"]]:
-            writes = span((each["direct_write_mb_s"] for each in limits), short)
-            syncs = span((each["fdatasync_4k_p50_us"] for each in limits), short)
-            line += f", with a disk that writes {writes} MB/s and syncs 4 KiB in {syncs} µs"
+    for (commit, machine, is_busy), results in origins.items():
+        runs = [run for run, _ in results.values()]
+        line = f"- Commit {commit}, {span(run['date'] for run in runs)}, on {machine}"
+        writes, syncs = (
+            span((run["machine"]["limits"][name] for run in runs), short)
+            for name in ("direct_write_mb_s", "fdatasync_4k_p50_us")
+        )
+        line += f", with a disk that writes {writes} MB/s and syncs 4 KiB in {syncs} µs"
         line += "; **the machine had other work**" if is_busy else ""
-        names = {f"`{part}` ({run['rounds']} round{'' if run['rounds'] == 1 else 's'})" for part, run in parts}
-        lines.append(f"{line}: {', '.join(sorted(names))}.")
+        parts = sorted({figure.part for figure in results})
+        lines.append(f"{line}: {', '.join(part_text(part, results) for part in parts)}.")
     return "\n".join(lines) or "No figure is measured yet."
+
+
+def part_text(part: str, results: Data) -> str:
+    own = {figure: record for figure, (_, record) in results.items() if figure.part == part}
+    # A few figures of a run are measured only once, so the most frequent count decides.
+    rounds = statistics.mode([len(record["values"]) for record in own.values() if "values" in record] or [1])
+    scenarios = ", ".join(dict.fromkeys(figure.scenario for figure in own))
+    return f"`{part}` ({scenarios}; {rounds} round{'' if rounds == 1 else 's'})"
 
 
 class Page:
@@ -214,14 +199,12 @@ def write_pages(root: Path) -> None:
         report_data.write(root / path, text)
 
 
-def lacking(root: Path, part: str, commit: str) -> list[Figure] | None:
-    """Returns the part's expected figures that `commit` has not measured, or None if it has measured none at all."""
-    data = report_data.load(root)
-    measured = {figure for figure, result in data.items() if figure.part == part and result.run["commit"] == commit}
-    return sorted(figure for figure in expected(data) - measured if figure.part == part) if measured else None
+def lacking(root: Path, part: str, records: dict[Figure, Record]) -> list[Figure]:
+    """Returns the part's expected figures that a new run has not given."""
+    return sorted(figure for figure in expected(report_data.load(root)) - set(records) if figure.part == part)
 
 
 def publish(root: Path, part: str, run: Record, records: dict[Figure, Record]) -> None:
-    report_data.add_run(root, part, run, records, expected(report_data.load(root)))
+    report_data.replace_part(root, part, run, records.values())
     write_pages(root)
     print(f"{part}: published {len(records)} figures of commit {run['commit']}", flush=True)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Tests that the pages agree with their data, and how the report publishes figures. report_test.py runs these too."""
+"""Tests that the pages agree with their data, and how the report publishes figures."""
 
 import contextlib
 import io
@@ -13,8 +13,7 @@ import report
 import report_data
 import report_pages
 import report_targets
-import year_bench
-from figures import read_samples, target_of
+from figures import target_of
 from report_data import Figure, Refusal, git
 from report_tables import HEADLINES, TABLES
 
@@ -29,12 +28,17 @@ def samples_of(scenario, figure, *values, **target):
     return [{"scenario": scenario, "figure": figure, "value": value, **target} for value in values]
 
 
-SAMPLES = {
-    "idle": samples_of("idle", "resident MiB", 70, 50, 61, at_most=60),
-    "client-lone": samples_of("B2", "append p50, us, C++ client", 400, 512.34, 900)
-    + samples_of("B2", "append p99, us, C++ client", 2000, 3000, 4000),
-    "kills": samples_of("kills", "lost, doubled and reordered", 0, 0, 0, at_most=0),
-}
+def shown_samples(part):
+    """Three rounds of each figure that the tables show."""
+    figures = {figure for table in TABLES.values() for figure in table.figures if figure.part == part}
+    return [one for _, scenario, name in sorted(figures) for one in samples_of(scenario, name, 400, 512.34, 900)]
+
+
+def with_target(*values):
+    return shown_samples("replay") + samples_of("replay", "GETs", *values, at_most=60)
+
+
+SAMPLES = {"replay": with_target(70, 50, 61), "server": shown_samples("server")}
 
 
 class PagesTest(unittest.TestCase):
@@ -64,11 +68,6 @@ class PagesTest(unittest.TestCase):
         self.assertEqual(len(figures), len(set(figures)))
         self.assertLessEqual({figure.part for figure in figures}, {part.name for part in report.PARTS})
 
-    def test_the_page_on_methods_repeats_no_row_of_the_targets(self):
-        data = report_data.load(ROOT)
-        page = report_pages.Page(BENCHMARKS, (ROOT / BENCHMARKS).read_text(), data)
-        self.assertEqual(set(page.figures) & set(report_targets.targeted(data)), set())
-
     def test_the_readme_only_repeats_figures(self):
         self.assertEqual(len(HEADLINES), 3)
         self.assertEqual({figure for fact in HEADLINES for figure in fact.figures} - report_pages.SHOWN, set())
@@ -88,8 +87,7 @@ class PublishTest(unittest.TestCase):
         self.built, self.busy, self.ran, self.samples = self.first, 0, [], dict(SAMPLES)
         self.said = self.enterContext(contextlib.redirect_stdout(io.StringIO()))
         self.complaints = self.enterContext(contextlib.redirect_stderr(io.StringIO()))
-        self.obstacle = self.enterContext(mock.patch("peers_bench.obstacle", return_value=None))
-        self.enterContext(mock.patch.object(report.PARTS[report.NAMES.index("kills")], "needs", ()))
+        self.obstacle = self.enterContext(mock.patch("report.Part.obstacle", return_value=None))
         self.enterContext(mock.patch("report.run_part", self.run_part))
         self.enterContext(mock.patch("report.busy_cores", lambda: self.busy))
         self.enterContext(mock.patch("report.version", lambda: f"millrace 0 (commit {self.built})"))
@@ -119,29 +117,29 @@ class PublishTest(unittest.TestCase):
         return (self.root / path).read_text()
 
     def test_a_part_goes_into_data_and_page(self):
-        self.assertEqual(self.publish("idle"), 0)
-        ((run, record),) = report_data.load(self.root).values()
-        self.assertEqual((run["commit"], run["rounds"], record["values"]), (self.first, 3, [70, 50, 61]))
-        self.assertIn("idle store | resident MiB | 61 (50 to 70) | at most 60 | **missed** |", self.page(TARGETS))
+        self.assertEqual(self.publish("replay"), 0)
+        run, record = report_data.load(self.root)[Figure("replay", "replay", "GETs")]
+        self.assertEqual((run["commit"], record["values"]), (self.first, [70, 50, 61]))
+        self.assertIn("from S3 | GETs | 61 (50 to 70) | at most 60 | **missed** |", self.page(TARGETS))
         self.assertIn(f"- Commit {self.first}, {run['date']}, on 2 processors (m)", self.page(BENCHMARKS))
-        self.assertIn("100 µs: `idle` (3 rounds).\n", self.page(BENCHMARKS))
-        self.assertIn("| conditional puts/s | not measured |", self.page(BENCHMARKS))
+        self.assertIn("100 µs: `replay` (replay; 3 rounds).\n", self.page(BENCHMARKS))
+        self.assertIn("| one writer | not measured |", self.page())
 
     def test_a_narrow_miss_keeps_its_third_digit(self):
-        self.samples["idle"] = samples_of("idle", "resident MiB", 60.2, at_most=60)
-        self.publish("idle")
+        self.samples["replay"] = with_target(60.2)
+        self.publish("replay")
         self.assertIn("| 60.2 | at most 60 | **missed** |", self.page(TARGETS))
 
     def test_a_user_gets_medians_in_plain_units(self):
-        self.publish("client-lone")
-        self.assertIn("acknowledged | 0.51 ms; p99 3 ms |\n", self.page())
+        self.publish("server")
+        self.assertIn("acknowledged | 0.51 ms; p99 0.51 ms |\n", self.page())
         self.assertIn("one disk and 2 processors (m).\n", self.page())
         self.busy = 1.5
-        self.publish("client-lone")
+        self.publish("server")
         self.assertIn("(m); **the machine had other work**.\n", self.page())
 
     def test_an_edited_figure_is_noticed_and_written_again(self):
-        self.publish("idle")
+        self.publish("replay")
         right = self.page(TARGETS)
         (self.root / TARGETS).write_text(right.replace("| **missed** |", "| met |"))
         outdated = report_pages.outdated_pages(self.root, report_data.load(self.root))
@@ -149,71 +147,52 @@ class PublishTest(unittest.TestCase):
         self.report("--pages")
         self.assertEqual(self.page(TARGETS), right)
 
-    def test_an_interrupted_run_resumes_also_after_a_commit_of_its_figures(self):
-        self.samples["kills"] = mock.Mock(side_effect=KeyboardInterrupt)
-        words = (self.root / "out", "--publish", "--resume", "idle", "kills")
-        for _ in range(2):
-            with self.assertRaises(KeyboardInterrupt):
-                self.report(*words)
-            self.built = f"{self.first}-dirty"
-        shutil.rmtree(self.root / "out")
-        self.built, self.samples = self.commit("README.md"), SAMPLES
-        self.report(*words)
-        self.assertEqual(self.ran, ["idle", "kills", "kills", "kills"])
-        self.assertRegex(self.page(BENCHMARKS), rf"- Commit {self.first}.*: `idle` .*, `kills` ")
+    def test_a_second_run_has_the_same_commit_while_only_the_manual_changes(self):
+        self.publish("replay")
+        self.commit("docs/start.md")
+        (self.root / "docs/start.md").write_text("edited\n")
+        self.built = f"{self.first}-dirty"
+        self.assertEqual(self.publish("server"), 0)
+        self.assertRegex(self.page(BENCHMARKS), rf"- Commit {self.first}.*: `replay` .*, `server` ")
 
     def test_another_commit_measures_again_and_keeps_the_other_parts(self):
-        self.publish("idle", "kills")
+        self.publish("replay", "server")
         self.built, self.busy = self.commit("server.cc"), 1.5
-        self.publish("--resume", "idle")
-        self.assertEqual(self.ran, ["idle", "kills", "idle"])
-        self.assertIn("idle: the machine is busy; other work takes 1.5 cores", self.said.getvalue())
-        self.assertRegex(self.page(BENCHMARKS), rf"- Commit {self.built}.*had other work\*\*: `idle` \(3 rounds\)\.\n")
-        self.assertRegex(self.page(BENCHMARKS), rf"- Commit {self.first}.* 100 µs: `kills` \(3 rounds\)\.\n")
+        self.publish("replay")
+        self.assertIn("replay: the machine is busy; other work takes 1.5 cores", self.said.getvalue())
+        self.assertRegex(self.page(BENCHMARKS), rf"- Commit {self.built}.*had other work\*\*: `replay` [^`]*\n")
+        self.assertRegex(self.page(BENCHMARKS), rf"- Commit {self.first}.* 100 µs: `server` [^`]*\n")
 
-    def test_a_failed_part_keeps_its_data(self):
-        self.publish("idle")
-        before = self.page(TARGETS)
-        self.samples["idle"] = lambda: ([], "idle: FAILED")
-        self.assertEqual(self.publish("idle"), 1)
-        self.assertEqual(self.page(TARGETS), before)
-
-    def test_a_missing_figure_fails_the_run_and_is_measured_on_resuming(self):
-        self.samples["client-lone"] = SAMPLES["client-lone"][:3]
-        self.assertEqual(self.publish("client-lone", "kills"), 1)
-        self.assertEqual(self.complaints.getvalue().count("client-lone: FAILED to give B2 append p99, us"), 1)
-        self.samples = SAMPLES
-        self.assertEqual(self.publish("--resume", "client-lone", "kills"), 0)
-        self.assertEqual(self.ran, ["client-lone", "kills", "client-lone"])
+    def test_a_part_that_fails_or_lacks_a_figure_keeps_its_data(self):
+        self.publish("replay")
+        before = report_data.load(self.root)
+        self.built = self.commit("server.cc")
+        for samples, complaint in (
+            (lambda: ([], "replay: FAILED with exit code 3"), "with exit code 3"),
+            (shown_samples("replay"), "to give replay GETs"),
+            (SAMPLES["replay"][3:], "to give replay MB/s of plain GETs"),
+        ):
+            self.samples["replay"] = samples
+            self.assertEqual(self.publish("replay"), 1)
+            self.assertTrue(self.complaints.getvalue().endswith(f"replay: FAILED {complaint}\n"))
+            self.assertEqual(report_data.load(self.root), before)
 
     def test_a_part_that_cannot_run_stops_the_run_at_its_start(self):
-        self.obstacle.return_value = "no root"
-        self.assertRaisesRegex(Refusal, "elastic: no root\n  flink: no root", self.publish, "idle", "elastic", "flink")
+        self.obstacle.side_effect = [None, "no root", "no Java"]
+        self.assertRaisesRegex(Refusal, "bytes: no root\n  queues: no Java", self.publish, "server", "bytes", "queues")
         self.assertEqual(self.ran, [])
-
-    def test_a_run_resumes_on_another_day_while_the_manual_changes(self):
-        with mock.patch("report.datetime") as clock:
-            clock.date.today().isoformat.side_effect = lambda: day
-            day = "2030-01-01"
-            self.publish("idle")
-            self.commit("docs/start.md")
-            (self.root / "docs/start.md").write_text("edited\n")
-            day = "2030-01-02"
-            self.assertEqual(self.publish("--resume", "idle", "kills"), 0)
-        self.assertEqual(self.ran, ["idle", "kills"])
-        self.assertIn(f"- Commit {self.first}, 2030-01-01 to 2030-01-02,", self.page(BENCHMARKS))
 
     def test_figures_must_belong_to_one_commit(self):
         (self.root / "new.cc").touch()
-        self.assertRaisesRegex(Refusal, "new.cc is not committed", self.publish, "idle")
+        self.assertRaisesRegex(Refusal, "new.cc is not committed", self.publish, "replay")
         self.commit("new.cc")
-        self.assertRaisesRegex(Refusal, "not built from this commit", self.publish, "idle")
+        self.assertRaisesRegex(Refusal, "not built from this commit", self.publish, "replay")
         self.built = f"{self.commit('new.cc')}-dirty"
-        self.assertRaisesRegex(Refusal, "not built from this commit", self.publish, "idle")
+        self.assertRaisesRegex(Refusal, "not built from this commit", self.publish, "replay")
         self.assertEqual(self.ran, [])
         self.built = self.commit("new.cc")
-        self.samples["idle"] = lambda: self.commit("bench.py") and (SAMPLES["idle"], None)
-        self.assertRaisesRegex(Refusal, "has left commit", self.publish, "idle")
+        self.samples["replay"] = lambda: self.commit("bench.py") and (SAMPLES["replay"], None)
+        self.assertRaisesRegex(Refusal, "has left commit", self.publish, "replay")
         self.assertEqual(report_data.load(self.root), {})
 
     def test_a_quick_run_is_not_published(self):
@@ -222,20 +201,12 @@ class PublishTest(unittest.TestCase):
         self.assertIn("cannot be published", said.getvalue())
 
     def test_targets_that_no_table_chooses_are_listed_with_the_misses_first(self):
-        self.samples["client-start"] = samples_of("start", "s from kill -9 to acknowledged events", 2, at_most=2.5)
-        self.samples["client-start"] += samples_of("start", "threads", 9)
-        self.assertEqual(self.publish("client-start", "idle", "kills"), 0)
-        self.assertIn("misses 1 of 3 targets", self.page(TARGETS))
+        self.samples["replay"] = samples_of("replay", "us of CPU", 2, at_most=2.5) + SAMPLES["replay"]
+        self.assertEqual(self.publish("replay"), 0)
+        self.assertIn("misses 1 of 2 targets", self.page(TARGETS))
         rows = [line for line in self.page(TARGETS).splitlines() if line.endswith("` |")]
-        self.assertEqual([row.split("`")[1] for row in rows], ["idle", "client-start", "kills"])
-        self.assertIn("| seconds from kill -9 to acknowledged events | 2 | at most 2.5 | met |", rows[1])
-
-    def test_a_miss_stays_and_fails_the_run_if_its_benchmark_skips_it(self):
-        self.publish("idle")
-        self.built, self.samples["idle"] = self.commit("server.cc"), samples_of("idle", "threads", 9)
-        self.assertEqual(self.publish("idle"), 1)
-        self.assertIn("idle: FAILED to give idle resident MiB\n", self.complaints.getvalue())
-        self.assertIn("| 61 (50 to 70) | at most 60 | **missed** |", self.page(TARGETS))
+        self.assertIn("| GETs |", rows[0])
+        self.assertIn("| µs of CPU | 2 | at most 2.5 | met |", rows[1])
 
     def test_the_pages_have_a_fact_and_its_plot(self):
         samples = samples_of("flink", "seconds until the parallelism rises", 50, at_most=45)
@@ -251,22 +222,3 @@ class PublishTest(unittest.TestCase):
         self.assertEqual(report_pages.outdated_plots(self.root, data), [])
         data[Figure("elastic", *curve.values())].record["points"][1][3] = 9
         self.assertEqual(report_pages.outdated_plots(self.root, data), ["flink.svg"])
-
-    @unittest.skipUnless(shutil.which("gnuplot"), "needs gnuplot")
-    def test_the_years_own_samples_fill_its_table_and_plot(self):
-        series = {figure.key: {day: figure.unit * day for day in range(1, 366)} for figure in year_bench.FIGURES}
-        path = self.directory / "samples"
-        with (
-            mock.patch("year_bench.simulate", return_value=series),
-            mock.patch("sys.argv", ["year_bench.py", str(self.directory), "--json", str(path)]),
-            contextlib.redirect_stderr(io.StringIO()),
-        ):
-            self.assertEqual(year_bench.main(), 0)
-        self.samples["year"] = read_samples(path)
-        with mock.patch("report.Part.obstacle", return_value=None):
-            self.publish("year")
-        self.assertEqual(report_pages.lacking(self.root, "year", self.first), [])
-        self.assertIn("| znodes | 30 | 360 |", self.page(BENCHMARKS))
-        self.assertIn("](../figures/year.svg)", self.page(BENCHMARKS))
-        self.assertIn("memory and znodes, day 365 ÷ day 30 | 12 | at most 2 | **missed** |", self.page(TARGETS))
-        self.assertIn("znodes", self.page("docs/figures/year.svg"))

@@ -5,7 +5,6 @@ import contextlib
 import importlib
 import io
 import itertools
-import json
 import os
 import subprocess
 import sys
@@ -16,12 +15,8 @@ from unittest import mock
 
 import compare_bench
 import contained
-import controller_bench
-import peers_bench
 import report
-import report_pages
 from figures import BenchParser, Figures, judge, read_samples, rotated, summed_up
-from peers_loads import KAFKA_DEFAULT, LOADS, OURS, PEERS, PRAVEGA
 from warming import Warmth, warm_up
 
 
@@ -66,23 +61,12 @@ class SamplesTest(unittest.TestCase):
     def test_each_contender_goes_first_in_turn(self):
         self.assertEqual(["".join(rotated("abc", number)) for number in range(4)], ["abc", "bca", "cab", "abc"])
 
-    def test_the_controllers_samples_become_figures_per_call(self):
-        figures = Figures()
-        line = json.dumps({"call": "seal", "seconds": 2, "p50_ms": 1, "p99_ms": 9, "server_cpu_seconds": 0.5})
-        controller_bench.add_figures(figures, line, streams=1000)
-        self.assertEqual(figures.samples["controller", "calls/s, seal"], [500])
-        self.assertEqual(figures.samples["controller", "us of server CPU per call, seal"], [500])
-
 
 class PartsTest(unittest.TestCase):
     def test_the_report_runs_every_benchmark(self):
         programs = {name.removesuffix(".py") for name in os.listdir(report.HERE) if name.endswith("_bench.py")}
-        # compare_bench needs a second executable.
-        self.assertEqual(programs - {part.program for part in report.PARTS}, {"compare_bench"})
-
-    def test_every_benchmark_can_start(self):
-        for part in report.PARTS:
-            self.assertTrue(callable(importlib.import_module(part.program).main))
+        # One needs a second executable, and the other gives no figures.
+        self.assertEqual(programs - {part.program for part in report.PARTS}, {"compare_bench", "year_bench"})
 
     def test_every_benchmark_accepts_its_command_lines(self):
         class Accepted(Exception):
@@ -107,10 +91,15 @@ class PartsTest(unittest.TestCase):
 
     def test_a_failed_part_gives_no_samples(self):
         def run(ending):
-            part = report.Part("part", "")
             script = f"""echo '{{"scenario": "B1"}}' > "$0"; {ending}"""
-            part.command = lambda _directory, samples, _arguments: ["sh", "-c", script, samples]
-            with tempfile.TemporaryDirectory() as out, tempfile.TemporaryDirectory() as work:
+            part = report.Part("part", "")
+            with (
+                mock.patch.object(
+                    report.Part, "command", lambda _, _work, samples, _all: ["sh", "-c", script, samples]
+                ),
+                tempfile.TemporaryDirectory() as out,
+                tempfile.TemporaryDirectory() as work,
+            ):
                 return report.run_part(part, SimpleNamespace(out=out, rounds=5, publish=False), work)
 
         self.assertEqual(run("exit 0"), ([{"scenario": "part: B1"}], None))
@@ -171,41 +160,6 @@ class ReportTest(unittest.TestCase):
         self.assertIn("| B4 | MB/s of half the disk's | 0.6 | 0.5 to 0.7 | at least 0.8 | missed |\n", table)
         self.assertIn("| B1 | million e/s, Java client | 0.5 |  |  |  |\n", table)
         self.assertIn("- java: left out\n", table)
-
-
-class PeersTest(unittest.TestCase):
-    @staticmethod
-    def figures(samples):
-        """`samples` maps the name of a load and a system to the figures that differ from 1."""
-        loads, ones = {load.name: load for load in LOADS}, dict.fromkeys(("events/s", "p50 in ms", "server_us"), 1)
-        figures = Figures()
-        with contextlib.redirect_stdout(io.StringIO()):
-            peers_bench.add_round(
-                figures, {(loads[load], system): ones | own for (load, system), own in samples.items()}
-            )
-            for when in ("after the start", "after the last round"):
-                peers_bench.add_memory(figures, when, {OURS: 1, PRAVEGA: 2, "Kafka": 3})
-        return figures
-
-    def test_a_lone_event_is_compared_by_its_latency(self):
-        figures = self.figures({("cpp-lone", OURS): {"p50 in ms": 0.25}, ("cpp-lone", PRAVEGA): {}})
-        figure = "B17", "speed relative to Pravega; lone event, C++ client"
-        self.assertEqual(figures.samples[figure], [4])
-
-    def test_the_cpp_client_is_compared_with_kafkas_java_client(self):
-        rates = {("java-100", OURS): 10, ("cpp-100", OURS): 40, ("java-100", KAFKA_DEFAULT): 20}
-        figures = self.figures({turn: {"events/s": rate} for turn, rate in rates.items()})
-        for client, ratio in (("Java", 0.5), ("C++", 2)):
-            self.assertEqual(
-                figures.samples["B17", f"speed relative to Kafka, default; 100 segments, {client} client"], [ratio]
-            )
-
-    def test_a_whole_run_has_every_published_figure(self):
-        turns = [
-            (load.name, system) for load in LOADS for system in (OURS, *(PEERS if load == load.in_java else [PRAVEGA]))
-        ]
-        figures = self.figures({turn: {} for turn in turns})
-        self.assertEqual({one[1:] for one in report_pages.SHOWN if one.part == "peers"} - set(figures.samples), set())
 
 
 class WarmingTest(unittest.TestCase):

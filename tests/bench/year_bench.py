@@ -1,24 +1,21 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""year_bench.py DIRECTORY: a year of three nodes in simulated time, to see whether anything grows but the data.
+"""year_bench.py: a year of three nodes in simulated time, to see whether anything grows but the data.
 
-Prints each figure after a day, a month and a year, and draws DIRECTORY/year.svg. Exits with 1 if a figure that must
-not follow the data exceeds twice its value at a month; with --json, the file shows such a miss instead. Needs the
-target millrace_year_bench.
+Prints each figure after a day, a month and a year. Exits with 1 if a figure that must not follow the data exceeds twice
+its value at a month. Needs the target millrace_year_bench.
 """
 
+import argparse
 import collections
 import json
-import math
-import os
 import statistics
 import subprocess
 import sys
 from typing import NamedTuple
 
-import plots
 from bench_server import load_program
-from figures import BenchParser, Figures, number, positive, table
+from figures import number, positive, table
 
 MONTH = 30
 WEEK = 7
@@ -31,26 +28,23 @@ class Figure(NamedTuple):
     title: str
     unit: float = 1
     bounded: bool = True
-    plotted: bool = True
-    # docs/internals/benchmarks.md shows that it more than doubles.
-    misses: bool = False
 
 
 FIGURES = [
-    Figure("live", "live data, MB", 1e6, bounded=False, plotted=False),
+    Figure("live", "live data, MB", 1e6, bounded=False),
     Figure("stored", "long-term storage, MB", 1e6, bounded=False),
     # The time index of the kept events is part of this, so it grows with them. Its share must not.
-    Figure("overhead", "storage beyond the live data, MB", 1e6, misses=True),
-    Figure("overhead_share", "storage beyond the live data, %", 0.01, plotted=False),
+    Figure("overhead", "storage beyond the live data, MB", 1e6, bounded=False),
+    Figure("overhead_share", "storage beyond the live data, %", 0.01),
     Figure("written_per_window", "written to storage per window, MB", 1e6),
     Figure("memory", "memory of all nodes, MB", 1e6),
-    Figure("journals", "journals of all nodes, MB", 1e6, plotted=False),
+    Figure("journals", "journals of all nodes, MB", 1e6),
     Figure("znodes", "znodes"),
-    Figure("znode_bytes", "data in ZooKeeper, KB", 1e3, plotted=False),
+    Figure("znode_bytes", "data in ZooKeeper, KB", 1e3),
     Figure("requests_per_window", "ZooKeeper requests per window"),
     Figure("takeover_ms", "takeover, simulated ms"),
     Figure("takeover_read", "read from storage by a takeover, MB", 1e6),
-    Figure("reads_for_slow_stream", "storage reads for a whole slow stream", bounded=False, plotted=False),
+    Figure("reads_for_slow_stream", "storage reads for a whole slow stream", bounded=False),
     # This one is real time, so it depends on the machine's other work.
     Figure("cpu_ms_per_window", "CPU of the simulation per window, ms", bounded=False),
 ]
@@ -74,43 +68,25 @@ def value_at(series: Series, figure: Figure, day: int) -> float:
     return statistics.mean(series[figure.key][one] for one in days) / figure.unit
 
 
-def points_of(series: Series, figure: Figure, days: int) -> list[list[float]]:
-    return [[day, value_at(series, figure, day)] for day in series[figure.key] if day % 5 == 0 or day in (1, days)]
-
-
 def main() -> int:
-    parser = BenchParser(__doc__, rounds=0)
+    parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--days", type=positive, default=365, help=f"at least {MONTH}")
     parser.add_argument("--windows", type=positive, default=4, help="in a day, at most 288; default: 4")
     parser.add_argument("--streams", type=positive, default=1000, help="the slow ones")
-    arguments = parser.parse()
+    arguments = parser.parse_args()
     if arguments.days < MONTH:
         parser.error(f"--days must be at least {MONTH}")
     series = simulate(arguments.days, arguments.windows, arguments.streams)
-    figures = Figures(arguments.json)
-    rows, grown, growths = [], [], {}
+    rows, grown = [], []
     for figure in FIGURES:
         day, month, end = (value_at(series, figure, one) for one in (1, MONTH, arguments.days))
-        figures.add("year", f"{figure.title}, day {MONTH}", month)
-        figures.add("year", f"{figure.title}, day {arguments.days}", end)
-        growths[figure.key] = end / month if month else (math.inf if end else 1)
-        figures.add("year", f"{figure.title}, day {arguments.days} / day {MONTH}", growths[figure.key])
         rows.append([figure.title, number(day), number(month), number(end)])
-        if figure.bounded and not figure.misses and end > GROWTH_MAX * month:
+        if figure.bounded and end > GROWTH_MAX * month:
             grown.append(figure.title)
-    worse = max(growths["memory"], growths["znodes"])
-    figures.add(
-        "year", f"the worse of memory and znodes, day {arguments.days} / day {MONTH}", worse, at_most=GROWTH_MAX
-    )
-    figures.summary()
     print(table(["figure", "day 1", f"day {MONTH}", f"day {arguments.days}"], rows))
-    curves = {figure.title: points_of(series, figure, arguments.days) for figure in FIGURES if figure.plotted}
-    for title, points in curves.items():
-        figures.add_curve("year", title, points)
-    plots.plot_year(os.path.join(arguments.directory, "year.svg"), curves)
     if grown:
         print(f"more than doubled since day {MONTH}: {'; '.join(grown)}", file=sys.stderr)
-    return 1 if grown and not arguments.json else 0
+    return 1 if grown else 0
 
 
 if __name__ == "__main__":

@@ -36,17 +36,16 @@ class DistantHandler(Handler):
             s3.reads += "range" in self.headers
             stalls = "range" in self.headers and s3.stall_every > 0 and s3.reads % s3.stall_every == 0
             s3.traffic.stalls += stalls
-            link_done = s3.link_free_at = max(began, s3.link_free_at) + len(reply) / s3.link_bytes_per_s
         # The time that the real server took is part of the delay.
         due = began + s3.latency_s + (len(body) + len(reply)) / s3.bytes_per_s
-        s3.closed.wait(STALL_S if stalls else max(due, link_done) - time.monotonic())
+        s3.closed.wait(STALL_S if stalls else due - time.monotonic())
         return status, reply, headers
 
 
 class DistantS3(Proxy):
     """A Proxy, with all its faults, that holds each reply back.
 
-    Connections do not slow each other, unless their replies share `link_bytes_per_s`.
+    Connections do not slow each other.
     With `stall_every`, one of that many reads of events gets no answer.
 
     The S3Server at the port `behind` can be slower than this under load, so assert counts rather than times.
@@ -57,8 +56,6 @@ class DistantS3(Proxy):
     def __init__(self, behind: int, latency_s: float = 0.040, bytes_per_s: float = 100e6) -> None:
         self.latency_s = latency_s
         self.bytes_per_s = bytes_per_s
-        self.link_bytes_per_s = float("inf")
-        self.link_free_at = 0.0
         self.stall_every = 0
         self.reads = 0
         self.traffic = Traffic()

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A server or a cluster whose events lie only in a distant S3, and readers that replay them."""
+"""A server whose events lie only in a distant S3, and readers that replay them."""
 
 import contextlib
 import json
@@ -12,7 +12,6 @@ from dataclasses import dataclass
 from lib.harness import Server, reserve_port, succeed
 from lib.kafka import kcat
 from lib.memory_s3 import MemoryS3
-from lib.nodes import NUMBERS, Nodes
 from lib.storage_servers import BUCKET, KEYS, isolate_from_aws
 
 EVENT_BYTES = 10_000
@@ -121,30 +120,3 @@ class ColdServer:
     def offsets_for_time(self, name: str, partitions: int, time_ms: int) -> list[int]:
         asked = (f"-t{name}:{index}:{time_ms}" for index in range(partitions))
         return [int(line.split()[-1]) for line in kcat(self.brokers, "-Q", *asked).splitlines()]
-
-
-class ColdCluster(ColdServer):
-    """Three nodes, of which `server` is the first."""
-
-    def __init__(self, directory: str) -> None:
-        super().__init__(directory)
-        self.nodes = Nodes(os.path.join(directory, "cluster"), storage=f"s3://{BUCKET}/cluster", session_s=10)
-        self.kafka_port = self.brokers.split(":")[1]
-        self.brokers = f"{self.nodes.hosts[1]}:{self.kafka_port}"
-
-    def close(self) -> None:
-        self.nodes.close()
-        super().close()
-
-    def servers(self) -> list[Server]:
-        return [self.nodes[number] for number in self.nodes.running()]
-
-    def restart(self, *options: str) -> None:
-        with self.without_delay():
-            for node in self.servers():
-                node.terminate()
-            usual = ("--kafka-port", self.kafka_port, "--scrub-period-seconds", "0", "--rebalance-after-seconds", "1")
-            for number in NUMBERS:
-                self.nodes.add(number, *usual, *self.options, *options, environment=self.server.environment)
-            self.server = self.nodes.start()[1]
-            self.command("scope", "create", "kafka", "--if-not-exists")

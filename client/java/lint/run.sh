@@ -9,7 +9,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../../.."
 
 [[ -d build/java-lint/lib ]] || { echo "run.sh: the tools are not installed; run scripts/install-tests.sh first." >&2; exit 1; }
 mapfile -t files < <(find client/java/{src,examples} connectors/flink/{src,local} tests/system/clients/{java_client,flink_connector} \
-    tests/bench/{java_client,flink} -name '*.java')
+    tests/bench/KafkaClient.java -name '*.java')
 java=(java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp 'build/java-lint/lib/*')
 # The formatter uses the compiler's parser.
 for package in api code file main parser tree util; do
