@@ -57,6 +57,7 @@ public final class KafkaClient {
     private final byte[][] bodies;
     private int next = 0;
 
+    /** Answers commands until the input ends. */
     public static void main(String[] arguments) {
         Map<String, KafkaClient> topics = new HashMap<>();
         try {
