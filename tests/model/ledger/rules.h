@@ -29,51 +29,51 @@ enum class Hole : std::uint8_t {
     kWrongListing,   // a bookie sees no ledgers in ZooKeeper
 };
 
-// A deliberately broken rule, which the model must detect. docs/internals/decisions/ledger.md explains each one.
+// A deliberately broken rule, which the model must detect. docs/internals/decisions/ledger.md has the rules.
 enum class Mistake : std::uint8_t {
     kNone,
-    kOldAcksCount,
-    kShrinkToOne,
-    kHeaderOnQuorum,
-    kOneHeader,
-    kUnnamedHeader,
-    kFenceBeforeEpoch,
-    kNoIsWitness,
-    kWitnessForever,
-    kCopiedHeader,
-    kCurrentMembers,
-    kNoCheck,
-    kNoAudit,
-    kNoEpochCheck,
-    kCoverageLow,
-    kTrustLac,
-    kWindowIgnored,
-    kCopyNotAwaited,
-    kShownEarly,
-    kFencedIsReplaced,
-    kSwitchInTwoWrites,
-    kDeleteFirst,
-    kPreparedUnchecked,
-    kZnodeAfterAdd,
-    kCasBlind,
-    kUnknownIsFailure,
-    kUnknownIsSuccess,
-    kFateBySync,
-    kIdReused,
-    kZnodeDecides,
-    kEndAboveZnode,
-    kSwitchCountsOld,
-    kSwitchCountsNew,
-    kSwitchEarly,
-    kProofInSwitch,
-    kAckOutOfOrder,
+    kOldAcksCount,       // R1: counts the old ledger's confirmations in the next
+    kShrinkToOne,        // R1: makes a ledger with one member
+    kHeaderOnQuorum,     // R2: uses a header that only a quorum has
+    kOneHeader,          // R2: omits the confirmation in entry 1
+    kUnnamedHeader,      // R2: gives all members the same header
+    kFenceBeforeEpoch,   // R3: swaps the two steps
+    kNoIsWitness,        // R4: accepts a member without an entry
+    kWitnessForever,     // R4: accepts a member that has reconnected
+    kCopiedHeader,       // R4: accepts any header
+    kCurrentMembers,     // R4: takes the members from the znode
+    kNoCheck,            // R5: skips all checks
+    kNoAudit,            // R5: checks only the header
+    kNoEpochCheck,       // R5: skips the check of the epoch
+    kCoverageLow,        // R6: needs one witness too few
+    kTrustLac,           // R6: believes the last confirmed entry
+    kWindowIgnored,      // R6: sends a fifth entry
+    kCopyNotAwaited,     // R6: skips the wait of step 3
+    kShownEarly,         // R6: skips the wait of step 4
+    kFencedIsReplaced,   // R7: gives up after a tool's fence
+    kSwitchInTwoWrites,  // R8: splits the switch
+    kDeleteFirst,        // R8: splits a transaction that deletes ledgers
+    kPreparedUnchecked,  // R8: uses a ledger that a tool has touched
+    kZnodeAfterAdd,      // R8: uses a ledger without a znode
+    kCasBlind,           // R8: ignores the record's version
+    kUnknownIsFailure,   // R8: takes a lost answer for a failure
+    kUnknownIsSuccess,   // R8: takes a lost answer for a success
+    kFateBySync,         // R8: asks a lagging server
+    kIdReused,           // R9: gives an unconfirmed entry's id to the next value
+    kZnodeDecides,       // R11: believes a tool's end
+    kEndAboveZnode,      // R11: ends the ledger above a tool's end
+    kSwitchCountsOld,    // R12: commits in the old ledger alone during a switch
+    kSwitchCountsNew,    // R12: commits in the new ledger alone during a switch
+    kSwitchEarly,        // R12: does not wait for the next ledger's entries
+    kProofInSwitch,      // R12: proves ownership during a switch
+    kAckOutOfOrder,      // commits an entry before an earlier one
     // Mistakes in Millrace's own bookies.
-    kFencePassesAdd,
-    kFenceVolatile,
-    kAddWithoutHeader,
-    kAckBeforeSync,
-    kGcByAbsence,
-    kIdsFall,
+    kFencePassesAdd,    // ignores a fence
+    kFenceVolatile,     // forgets a fence
+    kAddWithoutHeader,  // needs no header
+    kAckBeforeSync,     // needs no sync
+    kGcByAbsence,       // deletes unlisted ledgers
+    kIdsFall,           // lets ledger ids fall
     kMistakes
 };
 
