@@ -68,7 +68,7 @@ if(MILLRACE_SANITIZER STREQUAL "address")
   target_compile_options(millrace_flags INTERFACE -fsanitize=address,undefined -fno-sanitize-recover=all)
   target_link_options(millrace_flags INTERFACE -fsanitize=address,undefined)
   # These checks guard every use of a pointer and take a quarter of the compile time. The address sanitizer finds most of
-  # the same mistakes, so only scripts/nightly.sh turns them on.
+  # the same mistakes, so only scripts/sanitize.sh turns them on.
   if(NOT MILLRACE_POINTER_CHECKS)
     target_compile_options(millrace_flags INTERFACE -fno-sanitize=null,alignment,object-size,vptr,function)
   endif()

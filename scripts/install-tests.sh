@@ -41,7 +41,7 @@ jars() {
 
 install_smoke() {
     install_packages "test packages" install-tests.log zookeeper procps git openssl curl jq kcat zstd
-    python_packages smoke '^(confluent-kafka|pyyaml)'
+    python_packages smoke '^(confluent-kafka|jsonschema|pyyaml)'
 }
 
 # Other people's clients, servers and tools.

@@ -222,7 +222,7 @@ TEST_P(CompactionAtSize, SlowStreamsNeedFewReadsAndSmallSnapshots) {
     EXPECT_LE(storage.tried() - objects, 2u) << "a quiet container writes nothing";
 }
 
-// Takes minutes, so only scripts/nightly.sh asks for it. A sixteenth of 1,000 sensors share a container.
+// Takes minutes, so only a rotating check asks for it. A sixteenth of 1,000 sensors share a container.
 TEST_F(CompactionTest, DISABLED_AYearOfSensors) {
     constexpr int kSensors = 63;
     constexpr int kDay = 288;

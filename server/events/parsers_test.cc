@@ -28,7 +28,7 @@ const StreamName kOrders{"shop", "orders"};
 template <class Round>
 void for_each_seed(Round round) {
     const std::uint64_t seeds = at_scale(5000U);
-    for (std::uint64_t seed = 1; seed <= seeds && !::testing::Test::HasFailure(); ++seed) {
+    for (std::uint64_t seed = 1; seed <= seeds && !testing::Test::HasFailure(); ++seed) {
         SCOPED_TRACE("seed " + std::to_string(seed));
         SeededRandom random{seed};
         round(random);

@@ -1,8 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A program that uses Kafka's transactions runs while it and its nodes get kill -9 and SIGSTOP, and its topics scale.
-
-STORM_ROUNDS says how often each fault strikes.
-"""
+"""A program with Kafka's transactions and its nodes get kill -9 and SIGSTOP, while its topics scale."""
 
 import itertools
 import json

@@ -27,7 +27,7 @@ CLIENTS = ("java-4.1.0", "java", "confluent-2.15.0", "confluent", "franz-1.21.0"
 
 
 def command_of(client: str) -> list[str]:
-    """A name without a version stands for the release of the other tests. scripts/nightly.sh installs the clients."""
+    """A name without a version stands for the release of the other tests. install-tests.sh installs the clients."""
     kind, _, version = client.partition("-")
     if kind == "franz":
         return [str(installed("kafka-clients/" + client.replace("franz", "franz-poller")))]

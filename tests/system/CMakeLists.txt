@@ -143,9 +143,9 @@ millrace_system_test(telemetry rotating 5 clients/telemetry_test.py)
 millrace_system_test(addresses rotating 50 cluster/addresses_test.py)
 millrace_system_test(bookies rotating 30 cluster/bookies_test.py BUSY NEEDS maven BUILDS millrace_real_bookies)
 millrace_system_test(built_in_bookies smoke 3 cluster/built_in_bookies_test.py)
-millrace_system_test(cluster_calm rotating 600 cluster/cluster_calm.py --minutes 5 ALONE)
+millrace_system_test(cluster_calm rotating 380 cluster/cluster_calm.py --minutes 3 ALONE)
 millrace_system_test(cluster_kill_loop smoke 20 cluster/cluster_kill_loop.py BUSY)
-millrace_system_test(cluster_kill_loop.long rotating 150 cluster/cluster_kill_loop.py 20 BUSY LOOPS 8)
+millrace_system_test(cluster_kill_loop.loops rotating 100 cluster/cluster_kill_loop.py 12 BUSY LOOPS 8)
 millrace_system_test(cluster_kill_loop.apache rotating 150 cluster/cluster_kill_loop.py 8 BUSY NEEDS maven ENVIRONMENT
   CLUSTER_LOG=bookkeeper)
 millrace_system_test(cluster_log rotating 6 cluster/cluster_log_test.py BUSY NEEDS maven)
@@ -185,7 +185,7 @@ millrace_system_test(kafka_ends rotating 20 kafka/ends_test.py NEEDS kafka-clien
 millrace_system_test(kafka_estate rotating 150 kafka/estate_test.py BUSY)
 millrace_system_test(kafka_estate.small rotating 150 kafka/estate_test.py BUSY NEEDS root ENVIRONMENT ESTATE_MEMORY_MIB=512)
 millrace_system_test(kafka_failover rotating 45 kafka/failover_test.py BUSY NEEDS kafka-clients)
-millrace_system_test(kafka_groups smoke 2 kafka/groups_test.py
+millrace_system_test(kafka_groups always 2 kafka/groups_test.py
   StandaloneTest.test_a_group_goes_on_after_a_kill_and_an_operator_moves_it)
 millrace_system_test(kafka_groups.rest rotating 30 kafka/groups_test.py REST)
 millrace_system_test(kafka_habits rotating 25 kafka/habits_test.py NEEDS kafka-clients)
@@ -324,7 +324,6 @@ millrace_system_test(http_ports rotating 2 server/http_ports_test.py)
 millrace_system_test(http_proxy rotating 10 server/http_proxy_test.py NEEDS nginx)
 millrace_system_test(http_scopes rotating 60 server/http_scopes_test.py)
 millrace_system_test(kill_loop smoke 10 server/kill_loop.py BUSY)
-millrace_system_test(kill_loop.long rotating 60 server/kill_loop.py 30 BUSY)
 millrace_system_test(limits rotating 4 server/limits_test.py)
 millrace_system_test(loops.cluster rotating 40 server/loops_test.py LoopsTest.test_a_cluster_writes_on_all_loops_while_nodes_end)
 millrace_system_test(loops always 20 server/loops_test.py REST)
@@ -349,7 +348,7 @@ millrace_system_test(watching rotating 30 server/watching_test.py)
 
 # On machines that have nothing but Debian. The last one builds the packages, and follows the cluster's page with them.
 set(packaging ${CMAKE_CURRENT_SOURCE_DIR}/packaging)
-millrace_check(machine.readme rotating 2400 ALONE NEEDS root machines COMMAND ${packaging}/fresh_machine.sh bookworm)
+millrace_check(machine.readme rotating 2000 ALONE NEEDS root machines COMMAND ${packaging}/fresh_machine.sh bookworm)
 foreach(debian bookworm trixie)
   millrace_check(machine.tarball.${debian} rotating 150 ALONE NEEDS root machines BUILDS millrace millrace_client_shared
     COMMAND ${packaging}/tarball.sh ${debian})

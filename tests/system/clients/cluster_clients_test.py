@@ -1,8 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The Java and Python cases against three nodes. A crash kills a machine, which stays down.
-
-This takes minutes, so only scripts/nightly.sh runs it.
-"""
+"""The Java and Python cases against three nodes. A crash kills a machine, which stays down."""
 
 import contextlib
 import tempfile

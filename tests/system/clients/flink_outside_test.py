@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Our connector among other people's programs: Flink's own suites, Maven, and a distribution of Flink 2.3 from PyPI.
 
-The cases download much and take long, so only scripts/nightly.sh runs them.
+The cases download much and take long.
 """
 
 import contextlib

@@ -2,7 +2,7 @@
 """flink_test.py CONNECTOR_JAR [TEST...]: runs Flink 1.16 with Pravega's unmodified connector against a server.
 
 A job copies a stream under load. Both streams scale from 1 to 4 segments, Flink is killed and restored from its last
-checkpoint, and the server is killed. CI does not run this test, because the caller supplies the jar.
+checkpoint, and the server is killed. ctest does not run this test, because the caller supplies the jar.
 """
 
 import subprocess

@@ -1,8 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs the unmodified Java client (io.pravega:pravega-client) against Millrace.
 
-Each case in java/ records a history, which the history checker judges. `java_test.py [TEST...]` runs the short form
-that CI uses. For the long form, set JAVA_CASES_EVENTS=100000 JAVA_CASES_KILLS=5 JAVA_CASES_STOP=40.
+Each case in java/ records a history, which the history checker judges.
 """
 
 import functools

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs Pravega's unmodified schema registry against a server with security on. scripts/nightly.sh runs it."""
+"""Runs Pravega's unmodified schema registry against a server with security on."""
 
 import base64
 import http.client

@@ -1,8 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Addresses that lead to another node than the wanted one, and nodes that have two names.
-
-The cases that wait for a bookie's probation or for a session to end run only with TEST_TIER=night.
-"""
+"""Addresses that lead to another node than the wanted one, and nodes that have two names."""
 
 import ipaddress
 import unittest

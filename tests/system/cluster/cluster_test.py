@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs a cluster on a real ZooKeeper, and kills each of its parts in turn.
 
-CI kills each node once. `CLUSTER_ROUNDS=50 python3 cluster_test.py -k in_turn` runs 50 rounds.
 CLUSTER_LOG=bookkeeper runs all tests on Apache's bookies.
 """
 

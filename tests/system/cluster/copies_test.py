@@ -1,8 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Copies of servers, clusters and storages, and recoveries at the wrong moment, as docs/operate/copies.md has them.
 
-The cases that wait for a question or for a session to end run only with TEST_TIER=night. OLDER_MILLRACE names the last
-release.
+OLDER_MILLRACE names the last release.
 """
 
 import contextlib

@@ -1,9 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Disks of a cluster's nodes that are lost, copied, rolled back, full or slow, handled as docs/operate/repair.md says.
-
-The cases that wait for a bookie's probation or for a session to end run only with TEST_TIER=night. REPAIR_MIB sets how
-much data must get its copies back after the loss of a node.
-"""
+"""Disks of a cluster's nodes that are lost, copied, rolled back, full or slow (docs/operate/repair.md)."""
 
 import contextlib
 import os

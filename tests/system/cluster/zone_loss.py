@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Nine real nodes get three zones under load, and then lose the leader's zone with its disks.
 
-scripts/nightly.sh zones runs this. The nodes have the default session, and ZooKeeper lies outside the lost zone.
+The nodes have the default session, and ZooKeeper lies outside the lost zone.
 """
 
 import shutil

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The steps of docs/operate/kubernetes.md, with the pods as local processes (pods.py).
 
-It needs root and Debian's bubblewrap, and waits as long as Kubernetes would, so only scripts/nightly.sh runs it.
+It needs root and Debian's bubblewrap, and waits as long as Kubernetes would.
 """
 
 import json

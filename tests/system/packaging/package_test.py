@@ -252,7 +252,7 @@ class PackageTest(ExamplesTest):
             self.assertNotRegex(name, r"^millrace::(client|wire|rpc|transport)::")
 
     def test_a_build_of_the_client_alone_defines_all_its_libraries(self):
-        # EmbeddingTest would notice a missing one too, but it runs only at night.
+        # EmbeddingTest would notice a missing one too, but only after minutes.
         options = ("-DMILLRACE_CLIENT_ONLY=ON", "-DCMAKE_CXX_COMPILER=clang++-22")
         with tempfile.TemporaryDirectory() as build:
             command("cmake", "-G", "Ninja", "-S", str(ROOT), "-B", build, *options)

@@ -1,8 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Deleted data leaves every file, on `millrace storage erase` and by itself; `millrace storage flush`.
-
-ClusterTest and StandaloneTest are part of every test run. scripts/nightly.sh runs the others too.
-"""
+"""Deleted data leaves every file, on `millrace storage erase` and by itself; `millrace storage flush`."""
 
 import json
 import os

@@ -314,7 +314,7 @@ class FullDiskTest(OnSmallDisk):
 
 
 class SharedObjectsTest(OnSmallDisk):
-    """More ways to fill and to free a storage. Only scripts/nightly.sh runs them."""
+    """More ways to fill and to free a storage."""
 
     def fill_data_directory(self):
         self.disk("1600m")

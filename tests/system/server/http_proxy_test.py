@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Chromium runs the follower of docs/use/http.md behind that page's nginx. scripts/nightly.sh unpacks nginx."""
+"""Chromium runs the follower of docs/use/http.md behind that page's nginx. install-tests.sh unpacks nginx."""
 
 import subprocess
 import unittest

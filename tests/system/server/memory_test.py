@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Servers with default settings survive heavy and slow clients in a control group of 512 MiB.
 
-The test makes its groups below its own, and skips where it may not. TEST_TIER=night adds each load alone and all
+The test makes its groups below its own, and skips where it may not. It runs each load alone and all
 together, on a standalone server and on three nodes. It prints the highest resident memory of each case.
 """
 

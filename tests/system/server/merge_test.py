@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Merges and transient segments, frame by frame (docs/protocol/wire.md). TEST_TIER=night also writes 1 GiB."""
+"""Merges and transient segments, frame by frame (docs/protocol/wire.md). One case writes 1 GiB."""
 
 import itertools
 import os
