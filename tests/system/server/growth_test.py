@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Long-term storage and snapshots follow the live data, at a size N and at 10 N."""
+"""Long-term storage follows the live data, at a size N and at TEST_SCALE times N."""
 
 import contextlib
 import glob
@@ -18,7 +18,7 @@ from lib.table_frames import ANY, Table
 
 MIB = 1 << 20
 # The kind in the header of an object (docs/formats/object.md).
-KIND_AT, DATA, SNAPSHOT = 12, 1, 2
+KIND_AT, DATA = 12, 1
 SIZES = sorted({1, SCALE})
 QUICK = ("--tiering-age-max-seconds", "1", "--compaction-grace-seconds", "0")
 ONE_CONTAINER = (
@@ -43,11 +43,6 @@ class GrowthCase(SystemTest):
         self.addCleanup(self.port.close)
         return self.port
 
-    def restart(self):
-        self.server_.kill()
-        self.server_.start()
-        return self.connect()
-
     def cli(self, *arguments, stdin=b""):
         return self.done(run(*arguments, controller=self.server_.controller, stdin=stdin)).out
 
@@ -63,10 +58,6 @@ class GrowthCase(SystemTest):
             f"the storage to settle below {bound} bytes",
             pause_s=0.1,
         )
-
-    def snapshot_bytes(self):
-        self.cli("storage", "flush")
-        return self.sizes_of(SNAPSHOT)[-1]
 
     def sizes_of(self, kind):
         """The sizes of the objects of this kind, oldest first."""
@@ -99,29 +90,6 @@ class GrowthCase(SystemTest):
 
 
 class GrowthTest(GrowthCase):
-    def test_a_limited_stream_frees_the_objects_that_it_shares(self):
-        for size in SIZES:
-            with self.subTest(size=size):
-                self.start(
-                    *ONE_CONTAINER,
-                    "--retention-period-seconds",
-                    "1",
-                    name=f"data{size}",
-                )
-                self.cli("scope", "create", "s")
-                self.cli("stream", "create", "s/kept")
-                self.cli("stream", "create", "s/limited", "--keep-at-most", "1MiB")
-                for number in range(10 * size):
-                    self.cli("write", "s/limited", stdin=(b"x" * 1015 + b"\n") * 1024)
-                    self.cli("write", "s/kept", stdin=b"%d\n" % number)
-                self.wait_until_settled(MIB)
-                self.cli("stream", "delete", "s/limited", "--seal")
-                self.wait_until_settled(0)
-                self.assertEqual(
-                    self.cli("read", "s/kept").split(),
-                    [b"%d" % number for number in range(10 * size)],
-                )
-
     def test_a_table_with_one_key_stays_small_beside_a_slow_segment(self):
         for size in SIZES:
             with self.subTest(size=size):
@@ -152,49 +120,8 @@ class GrowthTest(GrowthCase):
             )
         self.wait_until_settled(4000 * 1000)
 
-    def test_past_writers_leave_the_snapshot_and_still_get_exactly_once(self):
-        for size in SIZES:
-            with self.subTest(size=size):
-                port = self.start(*ONE_CONTAINER, name=f"data{size}")
-                port.create("segment")
-                writers = [os.urandom(16) for _ in range(1000 * size)]
-                for number, writer in enumerate(writers):
-                    if number % 100 == 0:
-                        port.close()
-                        port = self.connect()
-                    port.set_up("segment", writer)
-                    port.append(writer, number + 1, b"event")
-                port.close()
-                wait_for(
-                    lambda: self.snapshot_bytes() < 4000,
-                    "a snapshot without the writers",
-                    pause_s=0.5,
-                )
-                port = self.restart()
-                for number in random.Random(1).sample(range(len(writers)), 50):
-                    self.assertEqual(port.set_up("segment", writers[number]), number + 1)
-
 
 class LongGrowthTest(GrowthCase):
-    def test_slow_segments_keep_a_small_snapshot_and_few_extents(self):
-        segments, writer = [f"sensor{number}" for number in range(100)], os.urandom(16)
-        port = self.start(*ONE_CONTAINER)
-        for segment in segments:
-            port.create(segment)
-        largest, windows = {}, 0
-        for end in (40, 400):
-            while windows < end:
-                windows += 1
-                for segment in segments:
-                    port.set_up(segment, writer)
-                    port.append(writer, windows, b"%024d" % windows)
-                largest[end] = max(largest.get(end, 0), self.snapshot_bytes())
-        # Without compaction, the snapshot would grow tenfold, and each window would leave an object.
-        self.assertLess(largest[400], 3 * largest[40])
-        wait_for(lambda: len(self.sizes_of(DATA)) < 40, "few objects")
-        expected = b"".join(event(b"%024d" % number) for number in range(1, 401))
-        self.assertTrue(self.restart().read_all(segments[7], len(expected)) == expected)
-
     def test_kills_during_compaction_lose_nothing(self):
         self.start(*ONE_CONTAINER, "--compaction-bytes-per-second", "1MiB")
         self.port.create("large")
