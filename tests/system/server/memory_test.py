@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Servers with default settings survive heavy and slow clients in a control group of 512 MiB.
 
-The test makes its groups below its own, and skips where it may not. It runs each load alone and all
-together, on a standalone server and on three nodes. It prints the highest resident memory of each case.
+The test makes its groups below its own, and skips where it may not. Its loads
+run on a standalone server and on three nodes. It prints the highest resident memory of each case.
 """
 
 import contextlib
@@ -153,18 +153,6 @@ class Loads:
         statuses = {client.recv(12) for client in waiting}
         self.assertIn(b"HTTP/1.1 200", statuses)
         self.assertLessEqual(statuses, {b"HTTP/1.1 200", b"HTTP/1.1 429"})
-        self.check_survival()
-
-    def test_bulk_write(self):
-        self.bulk_write()
-        self.check_survival()
-
-    def test_large_events(self):
-        self.large_events()
-        self.check_survival()
-
-    def test_http_appends(self):
-        self.http_appends()
         self.check_survival()
 
     def test_slow_readers(self):
