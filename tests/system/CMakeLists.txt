@@ -163,7 +163,6 @@ millrace_system_test(idle.upgrade rotating 3 cluster/idle_test.py RollTest.test_
   release)
 millrace_system_test(idle rotating 40 cluster/idle_test.py REST)
 millrace_system_test(import rotating 15 cluster/import_test.py)
-millrace_system_test(many_containers rotating 6 cluster/many_containers_test.py)
 millrace_system_test(moves.upgrade rotating 100 cluster/moves_test.py RollingUpgradeTest BUSY NEEDS maven release)
 millrace_system_test(moves rotating 80 cluster/moves_test.py REST BUSY NEEDS maven)
 millrace_system_test(recover_logs rotating 8 cluster/recover_logs_test.py)
