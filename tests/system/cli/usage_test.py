@@ -207,6 +207,9 @@ class UsageTest(SystemTest):
 
 
 class NoServerTest(SystemTest):
+    def test_a_segment_store_has_to_be_told_that_it_is_alone(self):
+        self.refused(run("segmentstore", "--data-dir", self.path("data")), 2, "--standalone")
+
     def test_controller_that_is_not_there(self):
         with socket.socket() as taken:  # bound but not listening, so the port stays reserved
             taken.bind(("127.0.0.1", 0))
