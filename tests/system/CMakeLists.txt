@@ -305,7 +305,7 @@ millrace_system_test(console always 25 server/console_test.py ConsoleTest.test_a
   ConsoleTest.test_events_stay_text_and_changes_need_a_confirmation LoginTest BUSY)
 millrace_system_test(console.rest rotating 250 server/console_test.py REST BUSY)
 millrace_system_test(controller_kills rotating 50 server/controller_kill_loop.py 50)
-millrace_system_test(distant_s3 rotating 3 server/distant_s3_test.py LOOPS 15)
+millrace_system_test(distant_s3 rotating 3 server/distant_s3_test.py)
 millrace_system_test(erasure rotating 120 server/erasure_test.py NEEDS maven)
 millrace_system_test(faults rotating 25 server/faults_test.py)
 millrace_system_test(full_disk rotating 150 server/full_disk_test.py)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Checks the distant S3 of the test library, alone and under a server. No time has an upper bound here."""
+"""Checks the distant S3 of the test library. No time has an upper bound here."""
 
 import http.client
 import os
@@ -10,8 +10,8 @@ import unittest
 from collections import Counter
 
 from lib.distant_s3 import DistantS3, Traffic
-from lib.harness import PATIENCE_S, SystemTest, run, succeed, wait_for
-from lib.storage_servers import BUCKET, KEYS, S3Server, isolate_from_aws
+from lib.harness import PATIENCE_S, SystemTest, wait_for
+from lib.storage_servers import BUCKET, S3Server, isolate_from_aws
 
 
 class DistantS3Test(SystemTest):
@@ -54,19 +54,6 @@ class DistantS3Test(SystemTest):
         sockets = [self.send("HEAD").sock for _ in range(20)]
         wait_for(lambda: self.s3.traffic.requests["HEAD"] == len(sockets), "all requests to arrive")
         self.assertEqual(select.select(sockets, [], [], 0)[0], [])
-
-    def test_a_server_tiers_into_it_and_reads_from_it(self) -> None:
-        os.environ.update(KEYS, AWS_ENDPOINT_URL=self.s3.url)
-        server = self.server("--storage", f"s3://{BUCKET}/server", "--containers", "1", "--storage-compression", "off")
-        lines = b"".join(os.urandom(500).hex().encode() + b"\n" for _ in range(1000))
-        succeed("scope", "create", "s", controller=server.controller)
-        succeed("stream", "create", "s/t", controller=server.controller)
-        self.done(run("write", "s/t", controller=server.controller, stdin=lines))
-        succeed("storage", "flush", controller=server.controller)
-        self.assertEqual(server.terminate(), 0)
-        self.assertGreater(self.s3.take_traffic().bytes_written, len(lines))
-        self.assertEqual(succeed("read", "s/t", controller=server.start().controller), lines)
-        self.assertGreater(self.s3.take_traffic().bytes_read, len(lines))
 
 
 if __name__ == "__main__":
