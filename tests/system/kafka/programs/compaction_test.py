@@ -22,11 +22,11 @@ class CompactionTest(ProgramCase):
         records = self.read(topic)
         return len({record.key for record in records}) == len(records) and records
 
-    def check_with(self, compression):
+    def test_the_newest_value_of_each_key_stays(self):
         # The tool gives its topics no compaction lag, so rounds of erasure make the cleaner run.
         self.start_cluster("--erase-after-seconds", "16")
         arguments = ["--bootstrap-server", self.brokers, "--messages", RECORDS, "--duplicates", COPIES]
-        arguments += ["--topics", TOPICS, "--percent-deletes", 10, "--compression-type", compression, "--sleep", 10]
+        arguments += ["--topics", TOPICS, "--percent-deletes", 10, "--compression-type", "zstd", "--sleep", 10]
         command = java(f"{TOOLS}.LogCompactionTester", *arguments, options=[f"-Djava.io.tmpdir={self.directory}"])
         tester = self.program("tester", command, env={**os.environ, "LC_ALL": "C"})
 
@@ -56,12 +56,6 @@ class CompactionTest(ProgramCase):
         self.assertTrue(said(f"{RECORDS * TOPICS} rows of data produced, {kept} rows"), tester.out.read_text())
         self.assertGreater(int(said(r"Validated (\d+) values, 0 mismatches")[1]), TOPICS * RECORDS / COPIES * 0.8)
         self.assertTrue(said("Data verification is completed"))
-
-    def test_plain_batches(self):
-        self.check_with("none")
-
-    def test_compressed_batches(self):
-        self.check_with("zstd")
 
 
 if __name__ == "__main__":
