@@ -256,6 +256,7 @@ millrace_system_test(package always 25 packaging/package_test.py
 millrace_system_test(package.rest rotating 150 packaging/package_test.py REST)
 millrace_system_test(planted_mistakes always 1 packaging/planted_mistakes_test.py)
 millrace_system_test(quickstart_state rotating 6 packaging/quickstart_state_test.py)
+millrace_system_test(registered smoke 1 packaging/registered_test.py)
 millrace_system_test(released_interfaces always 3 packaging/released_interfaces_test.py)
 millrace_system_test(released always 120 packaging/released_test.py DataTest WorkersTest BackupsTest)
 millrace_system_test(cluster_released always 55 packaging/released_test.py ClusterDataTest PORTS)
