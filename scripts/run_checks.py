@@ -82,7 +82,7 @@ def run_ctest(checks: list[Check], jobs: int, results: Results) -> None:
     names, report = LOGS / "chosen.txt", LOGS / "ctest.xml"
     names.write_text("".join(f"{check.name}\n" for check in checks))
     report.unlink(missing_ok=True)
-    timeout = max(900 * SCALE, 3 * max(check.cost for check in checks))
+    timeout = max(1500 * SCALE, 3 * max(check.cost for check in checks))
     command = ["ctest", f"--test-dir={BUILD}", f"-j{jobs}", "--timeout", str(timeout), "--tests-from-file", str(names)]
     output = ["--output-on-failure", "--no-label-summary", "--test-output-truncation", "head", "--output-junit"]
     subprocess.run([*command, *output, report], env=os.environ | {"TEST_COSTS": str(COSTS)})

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Servers with default settings survive heavy and slow clients in a control group of 512 MiB.
 
-The test makes its groups below its own, and skips where it may not. Its loads
-run on a standalone server and on three nodes. It prints the highest resident memory of each case.
+The test makes its groups below its own, and skips where it may not. Its loads run on a standalone server and on
+three nodes. It prints the highest resident memory of each case.
 """
 
 import contextlib
