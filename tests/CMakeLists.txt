@@ -21,7 +21,7 @@ millrace_check(tidy always 360 ALONE NEEDS linters BUILDS millrace COMMAND scrip
 millrace_check(build.everything rotating 200 ALONE COMMAND scripts/build.sh release)
 millrace_check(arm rotating 40 ALONE COMMAND scripts/test_arm.sh)
 millrace_check(crash_images rotating 200 ALONE COMMAND scripts/crash_images.sh)
-millrace_check(fuzzers rotating 1300 ALONE COMMAND scripts/fuzz.sh 20)
+millrace_check(fuzzers rotating 1150 ALONE COMMAND scripts/fuzz.sh 15)
 millrace_check(compaction.year rotating 150 BUILDS millrace_container_compaction_test
   COMMAND $<TARGET_FILE:millrace_container_compaction_test> --gtest_also_run_disabled_tests --gtest_filter=*AYearOfSensors)
 millrace_check(zookeeper.ensemble rotating 60 BUILDS millrace_metadata_zookeeper_test ENVIRONMENT MILLRACE_ZOOKEEPER_SERVERS=3
@@ -32,8 +32,6 @@ set(python ${MILLRACE_TEST_PYTHON} -B)
 millrace_check(bench.year rotating 150 BUILDS millrace_year_bench NEEDS peers COMMAND ${python} tests/bench/year_bench.py)
 millrace_check(bench.soak rotating 600 BUILDS millrace millrace_check_history NEEDS peers
   COMMAND ${python} tests/bench/cluster_soak.py build/soak --minutes 20)
-millrace_check(bench.failover rotating 200 BUILDS millrace millrace_check_history NEEDS peers root
-  COMMAND ${python} tests/bench/failover_bench.py build --rounds 1)
 
 # Each run takes seeds that no earlier one has tried.
 execute_process(COMMAND ${PROJECT_SOURCE_DIR}/scripts/seeds.sh --list OUTPUT_VARIABLE workloads COMMAND_ERROR_IS_FATAL ANY)

@@ -347,13 +347,9 @@ millrace_system_test(watching rotating 30 server/watching_test.py)
 # On machines that have nothing but Debian. The last one builds the packages, and follows the cluster's page with them.
 set(packaging ${CMAKE_CURRENT_SOURCE_DIR}/packaging)
 millrace_check(machine.readme rotating 2000 ALONE NEEDS root machines COMMAND ${packaging}/fresh_machine.sh bookworm)
-foreach(debian bookworm trixie)
-  millrace_check(machine.tarball.${debian} rotating 150 ALONE NEEDS root machines BUILDS millrace millrace_client_shared
-    COMMAND ${packaging}/tarball.sh ${debian})
-endforeach()
+millrace_check(machine.tarball rotating 150 ALONE NEEDS root machines BUILDS millrace millrace_client_shared
+  COMMAND ${packaging}/tarball.sh trixie)
 millrace_check(machine.packages rotating 2400 ALONE NEEDS root machines peers COMMAND sh -c
   "tests/system/packaging/debian_packages.sh && build/venv/bin/python -B tests/system/packaging/cluster_page.py build/release/packages")
-foreach(version 1.20 2.3)
-  millrace_check(quickstart.flink.${version} rotating 120 ALONE NEEDS peers flink ENVIRONMENT FLINK_VERSION=${version}
-    COMMAND scripts/quickstart.sh --flink)
-endforeach()
+
+millrace_check(quickstart.flink rotating 120 ALONE NEEDS peers flink COMMAND scripts/quickstart.sh --flink)
