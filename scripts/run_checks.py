@@ -67,15 +67,15 @@ def registered() -> list[Check]:
     return checks
 
 
-def prepare(checks: list[Check]) -> None:
-    """Compiles while the packages download."""
+def prepare(checks: list[Check], results: Results) -> None:
+    """Compiles while the packages download. A failure counts, but leaves the other checks their verdicts."""
     groups = sorted({need for check in checks for need in check.needs} - MACHINE.keys())
     targets = sorted({target for check in checks for target in check.builds})
     with subprocess.Popen([ROOT / "scripts/install-tests.sh", "smoke", *groups]) as installer:
-        if targets:
-            script("build.sh", "release", *targets)
+        if targets and subprocess.run([ROOT / "scripts/build.sh", "release", "-k0", *targets]).returncode != 0:
+            results.failed["build.sh"] = f"{LOGS}/build-release.log has the compiler's errors."
     if installer.returncode != 0:
-        sys.exit("== install-tests.sh has failed, so the checks cannot run")
+        results.failed["install-tests.sh"] = "Its message is above, before the first check."
 
 
 def run_ctest(checks: list[Check], jobs: int, results: Results) -> None:
@@ -104,7 +104,7 @@ def run_ctest(checks: list[Check], jobs: int, results: Results) -> None:
 
 def run(checks: list[Check], results: Results) -> None:
     """Runs the simulations and the other C++ programs first. Their verdicts do not depend on the machine's load."""
-    prepare(checks)
+    prepare(checks, results)
     programs = [check for check in checks if check.name.startswith(("program.", "link."))]
     # A test of real servers waits for about half of its time. The limit spares the memory of large machines.
     servers = [check for check in checks if check not in programs]
