@@ -14,15 +14,25 @@ namespace millrace::schema {
 
 // Returns the first quote, backslash, control character or byte outside ASCII, or else `end`.
 [[gnu::always_inline]] inline const char* behind_plain_ascii(const char* at, const char* end) {
-    using Sixteen = signed char __attribute__((ext_vector_type(16)));
-    using Marks = bool __attribute__((ext_vector_type(16)));
+    using Sixteen = signed char __attribute__((vector_size(16)));
     static_assert(std::endian::native == std::endian::little, "the lowest mark must belong to the first byte");
     // The bytes outside ASCII are negative.
     for (; end - at >= 16; at += 16) {
         Sixteen bytes;
         std::memcpy(&bytes, at, sizeof bytes);
-        const Marks marks = __builtin_convertvector((bytes < ' ') | (bytes == '"') | (bytes == '\\'), Marks);
-        if (const auto bits = __builtin_bit_cast(std::uint16_t, marks); bits != 0) return at + std::countr_zero(bits);
+        const auto marks = (bytes < ' ') | (bytes == '"') | (bytes == '\\');
+#ifdef __SSE2__
+        using Chars = char __attribute__((vector_size(16)));
+        const auto bits = static_cast<unsigned>(__builtin_ia32_pmovmskb128(__builtin_bit_cast(Chars, marks)));
+        if (bits != 0) return at + std::countr_zero(bits);
+#else
+        // ARM has no instruction that takes one bit of each byte, but it has one that takes four.
+        using Pairs = std::uint16_t __attribute__((vector_size(16)));
+        using Eight = std::uint8_t __attribute__((vector_size(8)));
+        const Eight halves = __builtin_convertvector(__builtin_bit_cast(Pairs, marks) >> 4, Eight);
+        const auto bits = __builtin_bit_cast(std::uint64_t, halves);
+        if (bits != 0) return at + std::countr_zero(bits) / 4;
+#endif
     }
     while (at != end && static_cast<signed char>(*at) >= ' ' && *at != '"' && *at != '\\') ++at;
     return at;
