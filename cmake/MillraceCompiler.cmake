@@ -6,13 +6,25 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND CMAKE_CXX_COMPILER_VERSION VERSION
   set(MILLRACE_PCH_TEMPLATES -fpch-instantiate-templates)
   # Time stamps inside a precompiled header would make every build look new to ccache.
   set(MILLRACE_PCH_NO_TIMES "SHELL:-Xclang -fno-pch-timestamp")
-elseif(NOT (MILLRACE_CLIENT_ONLY AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 16))
+  set(warnings -Wall -Wextra -Wpedantic -Werror
+    -Wthread-safety -Wnon-virtual-dtor -Woverloaded-virtual -Wimplicit-fallthrough
+    -Wno-gnu-zero-variadic-macro-arguments
+    # MR_TRY uses __COUNTER__, and the Abseil of Debian includes <ciso646>, which has a #warning.
+    -Wno-c2y-extensions -Wno-cpp)
+elseif(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 16)
+  # CI compiles the servers only with clang, so GCC's warnings must not stop a user's build.
+  set(warnings -Wno-cpp -Wno-subobject-linkage)
+  # Otherwise -fPIC forbids GCC to inline any function that another library could replace.
+  set(inlining -fno-semantic-interposition)
+else()
   message(FATAL_ERROR
-    "Millrace needs clang 22 (Debian 12: apt-get install clang-22; scripts/install-build.sh does it) "
-    "but found ${CMAKE_CXX_COMPILER_ID} ${CMAKE_CXX_COMPILER_VERSION}. "
-    "Configure with a preset (cmake --preset release) or -DCMAKE_CXX_COMPILER=clang++-22. "
-    "GCC 16 builds the client library alone: through FetchContent, or with -DMILLRACE_CLIENT_ONLY=ON. "
+    "Millrace needs GCC 16 or clang 22, but found ${CMAKE_CXX_COMPILER_ID} ${CMAKE_CXX_COMPILER_VERSION}. "
+    "On Debian, run scripts/install-build.sh, which installs clang 22, and then cmake --preset release. "
     "A project with another compiler uses the installed client library: find_package(Millrace).")
+endif()
+
+if(PROJECT_IS_TOP_LEVEL AND NOT CMAKE_BUILD_TYPE)
+  set(CMAKE_BUILD_TYPE Release CACHE STRING "Release or Debug" FORCE)
 endif()
 
 set(CMAKE_CXX_STANDARD 23)
@@ -35,11 +47,7 @@ if(MILLRACE_CLIENT_ONLY)
   set(linker "")
   set(CMAKE_CXX_CLANG_TIDY "")
 else()
-  set(strictness -Wall -Wextra -Wpedantic -Werror
-    -Wthread-safety -Wnon-virtual-dtor -Woverloaded-virtual -Wimplicit-fallthrough
-    -Wno-gnu-zero-variadic-macro-arguments
-    # MR_TRY uses __COUNTER__, and the Abseil of Debian includes <ciso646>, which has a #warning.
-    -Wno-c2y-extensions -Wno-cpp)
+  set(strictness ${warnings})
   set(linker -fuse-ld=mold)
   # Of several copies of a template, the linker keeps the first. With the libraries in front, an unoptimised copy
   # never replaces an optimised one. For mold, the order means nothing else.
@@ -57,7 +65,7 @@ target_compile_options(millrace_flags INTERFACE
   -fno-omit-frame-pointer
   # Rooms are linked into the executable and into the client's shared library, from one set of objects and one
   # precompiled header. In the executable the linker turns the indirections back.
-  -fPIC)
+  -fPIC ${inlining})
 target_include_directories(millrace_flags INTERFACE ${PROJECT_SOURCE_DIR})
 # Generated code is not held to our warnings.
 target_include_directories(millrace_flags SYSTEM INTERFACE ${PROJECT_BINARY_DIR}/generated)
