@@ -35,7 +35,9 @@ millrace_library(cli
     recovery mirror mirror_kafka mirror_registry model node node_process os process proto rest rpc rpc_grpc runtime runtime_asio schema security settings store
     standalone state storage_s3 tables telemetry tiering tls transport wire
   LIBRARIES CLI11::CLI11 nlohmann_json::nlohmann_json ${MILLRACE_RE2} ${MILLRACE_YAML}
-  UNOPTIMIZED apply/ commands/ command_tree.cc completion.cc help_format.cc reference_page.cc run.cc settings_options.cc
+  UNOPTIMIZED apply/ commands/ command_tree.cc completion.cc flink/follower.cc help_format.cc reference_page.cc
+    render/admin_table.cc render/cluster_status.cc render/epoch_picture.cc render/group_description.cc render/heatmap_
+    render/kafka_group_description.cc render/recovery_report.cc render/top_view.cc run.cc settings_options.cc
   # These handle passwords.
   EXCEPT commands/flink_command.cc commands/mirror_ commands/secrets_command.cc commands/user_command)
 # A new commit recompiles only one small file.
@@ -49,7 +51,6 @@ set_source_files_properties(${commit_source} PROPERTIES SKIP_UNITY_BUILD_INCLUSI
 add_executable(millrace main.cc)
 # Only the program chooses an allocator. Libraries leave that to their users, and sanitizers bring their own.
 if(NOT MILLRACE_SANITIZER)
-  find_library(MILLRACE_JEMALLOC jemalloc REQUIRED)
   # As shared libraries, these fifty would double the CPU time of a short command
   # (docs/internals/decisions/foundations.md#private-libraries). Schemas import protobuf's own files by name, so all of
   # that archive is needed.
@@ -66,7 +67,11 @@ if(NOT MILLRACE_SANITIZER)
     $<TARGET_FILE:OpenSSL::Crypto> LINKER:--whole-archive,${folder}/libprotobuf.a,--no-whole-archive ${archives}
     LINKER:--as-needed)
 endif()
-target_link_libraries(millrace PRIVATE $<TARGET_OBJECTS:millrace_byte_buffer> millrace_cli)
+# Of several copies of a template, the linker keeps the first, so the rooms that events pass through come first.
+set(first runtime runtime_asio transport wire client port container state log bookie ledger store tables topics tiering schema
+  kafka_port topic_service queue_service kafka_groups events http)
+list(TRANSFORM first PREPEND millrace_)
+target_link_libraries(millrace PRIVATE $<TARGET_OBJECTS:millrace_byte_buffer> ${first} millrace_cli)
 set_target_properties(millrace PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin UNITY_BUILD OFF)
 install(TARGETS millrace RUNTIME COMPONENT server)
 

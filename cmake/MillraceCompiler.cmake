@@ -6,6 +6,8 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND CMAKE_CXX_COMPILER_VERSION VERSION
   set(MILLRACE_PCH_TEMPLATES -fpch-instantiate-templates)
   # Time stamps inside a precompiled header would make every build look new to ccache.
   set(MILLRACE_PCH_NO_TIMES "SHELL:-Xclang -fno-pch-timestamp")
+  # Inlines only what costs little more than a call, which saves a quarter of the optimiser's time.
+  set(MILLRACE_LITTLE_INLINING "SHELL:-mllvm -inline-threshold=15" "SHELL:-mllvm -inlinehint-threshold=15")
   set(warnings -Wall -Wextra -Wpedantic -Werror
     -Wthread-safety -Wnon-virtual-dtor -Woverloaded-virtual -Wimplicit-fallthrough
     -Wno-gnu-zero-variadic-macro-arguments
@@ -38,7 +40,7 @@ option(MILLRACE_POINTER_CHECKS "with the address sanitizer: also check the type 
 option(MILLRACE_UNITY "compile sources in batches: a much faster clean build" ON)
 set(CMAKE_UNITY_BUILD ${MILLRACE_UNITY})
 # A batch reads its headers and optimizes their templates only once. The preset "dev" compiles each source alone.
-set(CMAKE_UNITY_BUILD_BATCH_SIZE 32)
+set(CMAKE_UNITY_BUILD_BATCH_SIZE 64)
 
 if(MILLRACE_CLIENT_ONLY)
   # An enclosing project chooses its own optimisation, linker and compiler cache. Its warnings and linters do not apply
@@ -88,12 +90,13 @@ elseif(NOT MILLRACE_SANITIZER STREQUAL "")
 endif()
 
 target_compile_options(millrace_flags INTERFACE ${MILLRACE_PCH_NO_TIMES})
-find_program(MILLRACE_CCACHE ccache)
-if(MILLRACE_CCACHE AND NOT MILLRACE_CLIENT_ONLY)
-  # With huge pages and larger caches in malloc, clang compiles a tenth faster.
-  set(malloc hugetlb=1 top_pad=67108864 trim_threshold=1073741824 mmap_threshold=33554432 tcache_count=1000)
-  list(JOIN malloc ":glibc.malloc." malloc)
-  set(CMAKE_CXX_COMPILER_LAUNCHER
-    ${CMAKE_COMMAND} -E env CCACHE_DEPEND=1 CCACHE_SLOPPINESS=pch_defines,time_macros,include_file_mtime,include_file_ctime
-    GLIBC_TUNABLES=glibc.malloc.${malloc} ${MILLRACE_CCACHE})
+if(NOT MILLRACE_CLIENT_ONLY)
+  # With jemalloc and huge pages, clang compiles a sixth faster.
+  find_library(MILLRACE_JEMALLOC jemalloc REQUIRED)
+  set(CMAKE_CXX_COMPILER_LAUNCHER ${CMAKE_COMMAND} -E env LD_PRELOAD=${MILLRACE_JEMALLOC} MALLOC_CONF=thp:always,dirty_decay_ms:-1)
+  find_program(MILLRACE_CCACHE ccache)
+  if(MILLRACE_CCACHE)
+    list(APPEND CMAKE_CXX_COMPILER_LAUNCHER
+      CCACHE_DEPEND=1 CCACHE_SLOPPINESS=pch_defines,time_macros,include_file_mtime,include_file_ctime ${MILLRACE_CCACHE})
+  endif()
 endif()

@@ -5,38 +5,46 @@
 
 include(MillraceChecks)
 
-# A CMakeLists.txt sets this variable to "speed" or "size", for its folder and those below.
+# A CMakeLists.txt sets this variable to "speed", "size" or "control", for its folder and those below.
 set(MILLRACE_OPTIMIZE speed)
+# It sets this one to "server" to get the larger precompiled header, pch_server.h, at the last two levels.
+set(MILLRACE_PCH size)
 option(MILLRACE_OPTIMIZE_ALL "optimise the code that runs once too, and add line tables, as the packages and the image do" OFF)
 if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT MILLRACE_CLIENT_ONLY)
   set(MILLRACE_FLAGS_size -Os)
+  set(MILLRACE_FLAGS_control -Os)
   set(MILLRACE_FLAGS_once -O0)
   set(MILLRACE_FLAGS_tests -O0 -g0)
   if(NOT MILLRACE_OPTIMIZE_ALL)
-    foreach(level speed size once)
+    list(APPEND MILLRACE_FLAGS_control ${MILLRACE_LITTLE_INLINING})
+    foreach(level speed size control once)
       list(APPEND MILLRACE_FLAGS_${level} -g0)
     endforeach()
   endif()
 endif()
 
-# millrace_compile(<target> speed|size|once|tests [NO_PCH]): gives a target our flags, and the precompiled header of its level.
+# millrace_compile(<target> speed|size|control|once|tests [NO_PCH]): gives a target our flags, and a precompiled header.
 function(millrace_compile target level)
   target_link_libraries(${target} PUBLIC millrace_flags Threads::Threads)
   target_compile_options(${target} PRIVATE ${MILLRACE_FLAGS_${level}} ${MILLRACE_PCH_TEMPLATES})
+  if(level MATCHES "size|control")
+    set(level ${MILLRACE_PCH})
+  endif()
   if(NOT "NO_PCH" IN_LIST ARGN)
     target_precompile_headers(${target} REUSE_FROM millrace_pch_${level})
   endif()
 endfunction()
 
-# Clang accepts a precompiled header only at the level of optimisation that made it.
-set(levels speed size once tests)
-set(headers pch.h pch.h pch.h pch_tests.h)
-foreach(level header IN ZIP_LISTS levels headers)
-  add_library(millrace_pch_${level} STATIC EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/cmake/pch.cc)
-  millrace_compile(millrace_pch_${level} ${level} NO_PCH)
-  target_link_libraries(millrace_pch_${level} PRIVATE millrace_proto)
-  target_precompile_headers(millrace_pch_${level} PRIVATE ${PROJECT_SOURCE_DIR}/cmake/${header})
-  set_target_properties(millrace_pch_${level} PROPERTIES UNITY_BUILD OFF)
+# A compiler accepts a precompiled header only at the level of optimisation that made it.
+set(names speed size server once tests)
+set(levels speed size size once tests)
+set(headers pch.h pch.h pch_server.h pch.h pch_tests.h)
+foreach(name level header IN ZIP_LISTS names levels headers)
+  add_library(millrace_pch_${name} STATIC EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/cmake/pch.cc)
+  millrace_compile(millrace_pch_${name} ${level} NO_PCH)
+  target_link_libraries(millrace_pch_${name} PRIVATE millrace_proto)
+  target_precompile_headers(millrace_pch_${name} PRIVATE ${PROJECT_SOURCE_DIR}/cmake/${header})
+  set_target_properties(millrace_pch_${name} PROPERTIES UNITY_BUILD OFF)
 endforeach()
 if(NOT MILLRACE_CLIENT_ONLY)
   # The header must be made with the definitions that GoogleTest gives to its users.

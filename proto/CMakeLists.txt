@@ -20,7 +20,7 @@ target_include_directories(millrace_proto PUBLIC ${PROJECT_SOURCE_DIR})
 # Generated sources name their own headers from here.
 target_include_directories(millrace_proto PRIVATE ${PROJECT_BINARY_DIR}/generated/proto)
 target_link_libraries(millrace_proto PUBLIC millrace_base millrace_model protobuf::libprotobuf Threads::Threads)
-target_compile_options(millrace_proto PRIVATE ${MILLRACE_FLAGS_size})
+target_compile_options(millrace_proto PRIVATE ${MILLRACE_FLAGS_control})
 target_precompile_headers(millrace_proto PRIVATE ${PROJECT_SOURCE_DIR}/cmake/pch_proto.h)
 target_compile_options(millrace_proto PRIVATE ${MILLRACE_PCH_TEMPLATES} ${MILLRACE_PCH_NO_TIMES})
 set_target_properties(millrace_proto PROPERTIES UNITY_BUILD OFF)

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # kafka: the Kafka port. It translates between Kafka's protocol and the topics, groups and queues of a process.
+set(MILLRACE_OPTIMIZE size)
 millrace_library(kafka_port
   SOURCES acls.cc configs.cc dispatch.cc exchange.cc fetch.cc fetch_session.cc group_configs.cc group_heartbeats.cc
     group_members.cc group_offsets.cc group_requests.cc login.cc metadata.cc mirror_answers.cc offsets.cc port_state.cc

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # queues: runs the queues of a process, and serves the call kafkaQueues.
+set(MILLRACE_OPTIMIZE size)
 millrace_library(queue_service
   SOURCES dead_letters.cc growth_order.cc live_queue.cc live_queue_dead.cc live_queue_growth.cc
     live_queue_maintenance.cc local_queue_calls.cc queue_admin.cc

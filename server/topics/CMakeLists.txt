@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # topics: what groups, queues and the Kafka port need alike: the event loops, the topics' metadata, and preludes.
+set(MILLRACE_OPTIMIZE size)
 millrace_library(topic_service
   SOURCES control.cc node_client.cc preludes.cc shared.cc subrequest.cc topic_cache.cc
   USES auth base client container frontend kafka kafka_batch kafka_groups model proto rpc runtime store telemetry
