@@ -201,7 +201,8 @@ TEST(PlannerTest, AnyLoadGivesValidPlansAndEndsAtTheMinimum) {
         for (int phase = 0; phase < 20; ++phase) {
             std::vector<double> keys(random.between(1, 20));
             for (double& key : keys) key = std::pow(random.unit(), 3);
-            stream.run(static_cast<int>(random.between(1, 30)), key_load(std::pow(4 * random.unit(), 3), keys));
+            const auto rounds = static_cast<int>(random.between(1, 30));
+            stream.run(rounds, key_load(std::pow(4 * random.unit(), 3), keys));
             ASSERT_LE(stream.size(), 40u) << seed;
         }
         EXPECT_LE(stream.borders.size(), 64u) << "a Rust writer would panic; seed " << seed;

@@ -58,8 +58,8 @@ inline void scale_at_random(Cluster& cluster, const StreamName& name) {
     Random& random = cluster.world().random();
     const std::size_t segments = current_segments(cluster, name).size();
     const std::size_t place = random.next() % segments;
-    rescale(cluster, name, place, std::min<std::size_t>(1 + random.next() % 2, segments - place),
-            1 + random.next() % 3);
+    const auto sealed = std::min<std::size_t>(1 + random.next() % 2, segments - place);
+    rescale(cluster, name, place, sealed, 1 + random.next() % 3);
     write_to_open_segments(cluster);
 }
 

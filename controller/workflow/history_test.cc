@@ -130,7 +130,8 @@ public:
                 if (std::cmp_equal(cluster_.record(kAged)->current().epoch(), model_.newest() + 1))
                     model_.scale(request);
             }
-            read(round == 5 ? 10'000 : random_.between(0, 250), round < 3 && random_.one_in(2));
+            const auto segments = round == 5 ? 10'000 : random_.between(0, 250);
+            read(segments, round < 3 && random_.one_in(2));
             const pb::StreamCut cut = Cluster::cut(kAged, position());
             const auto truncate = [&] { (void)cluster_.call(&service::Service::truncate_stream, cut); };
             with_crash(150, truncate);

@@ -55,12 +55,18 @@ public:
             if (kind < 3) append();
             if ((kind >= 3 && kind < 6) || kind > 21) read();
             if (kind >= 6 && kind < 10) take();
-            if (kind >= 10 && kind < 14) settle(1 + below(3), static_cast<Outcome>(1 + below(8)));
+            if (kind >= 10 && kind < 14) {
+                const std::uint64_t holder = 1 + below(3);
+                settle(holder, static_cast<Outcome>(1 + below(8)));
+            }
             if (kind == 14) pass_time(Time{100 * below(5)});
             if (kind == 15 && deletes_) remove();
             if (kind == 16) write_letters(random_.one_in(2));
-            if (kind == 17) window_->set_limit(500 + below(random_.one_in(4) ? 30'000 : 6000), !random_.one_in(4));
-            if (kind == 17) window_->set_memory({.may_park = !random_.one_in(4)});
+            if (kind == 17) {
+                const auto limit = 500 + below(random_.one_in(4) ? 30'000 : 6000);
+                window_->set_limit(limit, !random_.one_in(4));
+                window_->set_memory({.may_park = !random_.one_in(4)});
+            }
             if (kind == 20 && reconfigures_ && random_.one_in(4)) configure();
             if (kind == 21 && random_.one_in(6)) retry();
             store();
@@ -163,10 +169,12 @@ private:
     }
     void take() {
         const std::uint64_t holder = 1 + below(3);
-        const std::vector<Window::Worker> idle(below(2), 1 + below(3));
+        const auto idle_count = below(2);
+        const std::vector<Window::Worker> idle(idle_count, 1 + below(3));
         window_->pass_on({&holder, 1}, now_);
         follow_ended_pauses([&](const Entry& one) { return one.passed_by != 0 && one.passed_by != holder; });
-        const Window::Slots slots = window_->choose(1 + below(4), below(5000), true, false, {holder, idle});
+        const auto wanted = 1 + below(4);
+        const Window::Slots slots = window_->choose(wanted, below(5000), true, false, {holder, idle});
         ByteBuffer batches;
         Window::write(slots, batches);
         window_->lock(slots, holder, now_, holder);

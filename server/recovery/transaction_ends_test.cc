@@ -258,7 +258,8 @@ void check_random_losses(std::uint64_t seed) {
             rig.end(producer, commits);
         } else {
             const std::string value = std::to_string(step);
-            rig.write(producer, draw(12) == 0 ? -1 : busy, value, draw(20) == 0 ? 270'000 : 0);
+            const auto segment = draw(12) == 0 ? -1 : busy;
+            rig.write(producer, segment, value, draw(20) == 0 ? 270'000 : 0);
             producer > 0 ? open[producer].push_back(value) : void(commit_of[value] = -1);
         }
         if (draw(5) == 0) busy = draw(kSegments);

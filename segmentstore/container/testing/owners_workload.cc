@@ -102,7 +102,10 @@ OwnersWorkload::OwnersWorkload(std::uint64_t seed, bool shelves) : world_{seed} 
         pause_one_in_ = random.between(2, 5);
     }
     draw_compaction(random, tiering_);
-    if (random.one_in(4)) storage_->set_capacity(random.between(1, 8) * 256 * 1024, random.one_in(3) ? 0 : 128 * 1024);
+    if (random.one_in(4)) {
+        const auto capacity = random.between(1, 8) * 256 * 1024;
+        storage_->set_capacity(capacity, random.one_in(3) ? 0 : 128 * 1024);
+    }
 }
 
 OwnersWorkload::~OwnersWorkload() = default;

@@ -97,7 +97,9 @@ private:
         keep_doing(700, [this] { return write(kFirst, 12); });
         keep_doing(2500, [this] {
             const int which = draw(0, 3);
-            return scale(which < 2 ? kOutputs[which] : kFirst, draw(0, 100), draw(1, 3), draw(1, 3));
+            const int place = draw(0, 100);
+            const int sealed = draw(1, 3);
+            return scale(which < 2 ? kOutputs[which] : kFirst, place, sealed, draw(1, 3));
         });
         for (int step = 0; step < 24; ++step) {
             disturb_a_program();

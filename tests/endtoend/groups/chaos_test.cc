@@ -75,7 +75,12 @@ private:
             co_return ok();
         });
         repeat(500, [this] { return write(any_stream(), 16); });
-        repeat(2000, [this] { return scale(any_stream(), pick(0, 100), pick(1, 3), pick(1, 3)); });
+        repeat(2000, [this] {
+            const StreamName stream = any_stream();
+            const auto place = pick(0, 100);
+            const auto sealed = pick(1, 3);
+            return scale(stream, place, sealed, pick(1, 3));
+        });
         repeat(5000, [this]() -> Task<Result<void>> {
             MR_CO_TRY(Checkpoint checkpoint, co_await groups.checkpoint(kGroup, "", 5s));
             checkpoints_.push_back(std::move(checkpoint));

@@ -20,7 +20,9 @@ public:
         Random& random = world.random();
         for (int epoch = 0; epoch < 10; ++epoch) {
             must(write(kFirst, 40));
-            must(scale(kFirst, random.between(0, 100), random.between(1, 4), random.between(2, 4)));
+            const auto place = random.between(0, 100);
+            const auto sealed = random.between(1, 4);
+            must(scale(kFirst, place, sealed, random.between(2, 4)));
         }
         for (const auto& epoch : must(streams.epochs(kFirst, 100))) {
             for (const EpochSegment& one : epoch.segments) unfinished_[one.id] = one.range;

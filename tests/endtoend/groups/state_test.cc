@@ -230,8 +230,12 @@ public:
         cluster.set_own_faults(draw(0, 1) > 0);
         keep_doing(700, [this] { return write(kFirst, 14); });
         keep_doing(2000, [this] { return write_unusual_keys(); });
-        keep_doing(6000,
-                   [this] { return scale(draw(0, 3) == 0 ? kResults : kFirst, draw(0, 100), draw(1, 2), draw(1, 3)); });
+        keep_doing(6000, [this] {
+            const StreamName stream = draw(0, 3) == 0 ? kResults : kFirst;
+            const int place = draw(0, 100);
+            const int sealed = draw(1, 2);
+            return scale(stream, place, sealed, draw(1, 3));
+        });
         for (int step = 0; step < 20; ++step) {
             disturb_a_worker();
             world.run_for(draw(1, 2500) * 1ms);

@@ -162,9 +162,10 @@ Task<Result<void>> SimCluster::start_programs(std::size_t index, std::shared_ptr
             options.ask_coordinator = std::bind_front(ask_remote_coordinator, std::ref(*process->rpc),
                                                       std::ref(process->runtime.clock), controllers().front());
         // In half of the worlds, each start of the store has another number of event loops.
-        if (options_.seed / 2 % 2 == 1)
-            options.loops =
-                &process->loops.emplace(world_, process->runtime, random_.between(1, 4), random_.next()).loops();
+        if (options_.seed / 2 % 2 == 1) {
+            const auto count = random_.between(1, 4);
+            options.loops = &process->loops.emplace(world_, process->runtime, count, random_.next()).loops();
+        }
         MR_CO_TRY(process->store, co_await segmentstore::SegmentStore::start(process->runtime, options));
         process->reporter.emplace(process->runtime, *process->store, [this](const cluster::LoadReport& report) {
             const std::shared_ptr<Process>& other = machines_.back()->process;
