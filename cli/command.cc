@@ -65,17 +65,13 @@ std::string data_advice(const CommandLine& line, const Error& error) {
     if (help.empty() || names_a_remedy(error.detail())) return "";
     const bool is_server = line.command == "standalone" || line.command == "node" || line.command == "segmentstore" ||
                            line.command == "controller";
-    const bool is_servers_data = is_server || error.detail().find(kRecordAt) != std::string::npos;
+    const bool is_servers_data = is_server || error.is(ErrorReason::kDamagedRecord);
     return is_servers_data || !error.is(ErrorCode::kCorrupt) ? "; " + std::string{help} : "";
 }
 
 // Empty unless the state of a node stands in the way of a change to the cluster.
-std::string node_advice(const CommandLine& line, const Error& error) {
-    if (!line.command.starts_with("cluster ") || line.command == "cluster status" ||
-        !error.is(ErrorCode::kInvalidArgument) || error.detail().find(kNodeNumbered) == std::string::npos ||
-        names_a_remedy(error.detail())) {
-        return "";
-    }
+std::string node_advice(const CommandLine&, const Error& error) {
+    if (!error.is(ErrorReason::kNodeState) || names_a_remedy(error.detail())) return "";
     return "'millrace cluster status' shows the nodes and their states.";
 }
 

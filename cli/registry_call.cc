@@ -19,11 +19,7 @@ records::SchemaRequest registry_request(records::SchemaRequest::Action action, c
 }
 
 Result<records::SchemaReply> exchange_with_registry(const CommandLine& line, const records::SchemaRequest& request) {
-    MR_TRY(const std::string body,
-           call_controller(line, schema::method_for(request), request.SerializeAsString(), "schemas"));
-    records::SchemaReply reply;
-    if (!reply.ParseFromString(body)) return Error{ErrorCode::kInternal, "the registry's reply is malformed"};
-    return reply;
+    return call_controller(line, proto::call_for(request), request, "schemas");
 }
 
 Result<records::SchemaReply> unless_refused(records::SchemaReply reply) {

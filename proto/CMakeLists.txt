@@ -19,8 +19,8 @@ target_include_directories(millrace_proto SYSTEM PUBLIC ${PROJECT_BINARY_DIR}/ge
 target_include_directories(millrace_proto PUBLIC ${PROJECT_SOURCE_DIR})
 # Generated sources name their own headers from here.
 target_include_directories(millrace_proto PRIVATE ${PROJECT_BINARY_DIR}/generated/proto)
-target_link_libraries(millrace_proto PUBLIC millrace_base millrace_model protobuf::libprotobuf Threads::Threads)
 target_compile_options(millrace_proto PRIVATE ${MILLRACE_FLAGS_control})
+target_link_libraries(millrace_proto PUBLIC millrace_base millrace_model millrace_rpc protobuf::libprotobuf Threads::Threads)
 target_precompile_headers(millrace_proto PRIVATE ${PROJECT_SOURCE_DIR}/cmake/pch_proto.h)
 target_compile_options(millrace_proto PRIVATE ${MILLRACE_PCH_TEMPLATES} ${MILLRACE_PCH_NO_TIMES})
 set_target_properties(millrace_proto PROPERTIES UNITY_BUILD OFF)
@@ -34,7 +34,7 @@ endif()
 millrace_test(proto
   SOURCES proto_test.cc golden_test.cc comments_test.cc methods_test.cc testing/page_tables.cc testing/sample_bytes.cc
   USES proto model base)
-set(sources controller/controller.proto records/cluster.proto records/controller.proto records/log.proto
+set(sources controller/cluster.proto controller/controller.proto records/cluster.proto records/controller.proto records/log.proto
   records/bookmarks.proto records/histories.proto
   records/copy_calls.proto records/queue_calls.proto
   records/tables.proto records/transactions.proto records/disk.proto records/overview.proto records/schemas.proto

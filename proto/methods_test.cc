@@ -3,11 +3,11 @@
 // Checks that the table of calls, the service descriptor and the documentation agree on every call.
 #include "proto/controller/methods.h"
 
-#include <google/protobuf/descriptor.h>
+#include <google/protobuf/descriptor.pb.h>
 #include <gtest/gtest.h>
 
+#include <fstream>
 #include <set>
-#include <type_traits>
 
 #include "proto/controller/controller.pb.h"
 #include "proto/controller/ticket.h"
@@ -30,7 +30,7 @@ TEST(ControllerMethods, AreThoseOfTheService) {
         EXPECT_EQ(method->input_type()->name(), row.request) << row.name;
         EXPECT_EQ(method->output_type()->name(), row.reply) << row.name;
         EXPECT_FALSE(method->client_streaming() || method->server_streaming()) << row.name;
-        EXPECT_EQ(find_controller_method(row.path()), &row);
+        EXPECT_EQ(find_method(row.path()), &row);
     }
     for (int i = 0; i < service->method_count(); ++i) {
         EXPECT_TRUE(listed.contains(service->method(i)->name()))
@@ -38,19 +38,34 @@ TEST(ControllerMethods, AreThoseOfTheService) {
     }
 }
 
-// A handler for a call without a row does not compile.
-template <const std::string_view& call>
-concept CanBeListed = requires { typename std::bool_constant<Listed{call}.row.name.empty()>; };
-constexpr std::string_view kKnownCall = "/millrace.Cluster/change";
-constexpr std::string_view kNewCall = "/millrace.Cluster/somethingNew";
-static_assert(CanBeListed<kKnownCall> && !CanBeListed<kNewCall>);
+TEST(OwnMethods, AreThoseOfTheirService) {
+    std::ifstream input{MILLRACE_PROTO_SOURCES, std::ios::binary};
+    google::protobuf::FileDescriptorSet files;
+    ASSERT_TRUE(files.ParseFromIstream(&input));
+    std::vector<std::string> declared;
+    for (const auto& file : files.file()) {
+        if (!file.name().ends_with("controller/cluster.proto")) continue;
+        for (const auto& method : file.service(0).method()) {
+            declared.push_back("/" + file.package() + "." + file.service(0).name() + "/" + method.name() + " " +
+                               method.input_type() + " " + method.output_type());
+        }
+    }
+    std::vector<std::string> rows;
+    for (const ControllerMethod& row : kOwnMethods) {
+        rows.push_back(row.path() + " .millrace.records." + std::string{row.request} + " .millrace.records." +
+                       std::string{row.reply});
+    }
+    std::ranges::sort(declared);
+    std::ranges::sort(rows);
+    EXPECT_EQ(declared, rows);
+}
 
 TEST(ControllerMethods, TravelUnderTheirFullNames) {
     EXPECT_EQ(controller_method("scale"), "/io.pravega.controller.stream.api.grpc.v1.ControllerService/scale");
     for (const char* path : {"", "/", "scale", "/scale", "/Other/scale",
                              "/io.pravega.controller.stream.api.grpc.v1.ControllerService/Scale",
                              "/io.pravega.controller.stream.api.grpc.v1.ControllerService/scale/"}) {
-        EXPECT_EQ(find_controller_method(path), nullptr) << path;
+        EXPECT_EQ(find_method(path), nullptr) << path;
     }
 }
 
@@ -70,28 +85,14 @@ TEST(ControllerMethods, AreConsistent) {
     }
 }
 
-// A new call must say why a late or repeated request does no harm. tests/endtoend/sim/late_requests_test.cc then fails
-// until it delays each call that has a ticket.
-TEST(ControllerMethods, EachHasAnIdentityOrChangesNothing) {
-    std::vector<ControllerMethod> rows{kControllerMethods.begin(), kControllerMethods.end()};
-    rows.insert(rows.end(), kOwnMethods.begin(), kOwnMethods.end());
-    for (const ControllerMethod& row : rows) {
-        const auto reads = std::ranges::count(kReadingCalls, row.name);
-        EXPECT_EQ(reads + std::ranges::count(kCallsWithTicket, row.name) +
-                      std::ranges::count(kCallsWithOwnIdentity, row.name, &OwnIdentity::call),
-                  1)
-            << row.name << " needs one entry in proto/controller/identities.h";
-        EXPECT_FALSE(reads > 0 && row.log == Log::kYes) << row.name << " is logged as a change";
-    }
-    EXPECT_EQ(rows.size(), kReadingCalls.size() + kCallsWithTicket.size() + kCallsWithOwnIdentity.size());
-}
-
-TEST(Tickets, TheJavaClientKnowsTheSameCallsAndRefusals) {
+// tests/endtoend/sim/late_requests_test.cc fails until it delays each call that has a ticket.
+TEST(Tickets, TheJavaClientKnowsTheSameCalls) {
     const std::string java = testing::read_source("client/java/src/main/java/io/millrace/Controllers.java");
-    std::vector<std::string_view> texts{kTicketMethod, kTicketUnused, kTicketInDoubt};
-    texts.insert(texts.end(), kCallsWithTicket.begin(), kCallsWithTicket.end());
-    for (const std::string_view text : texts)
-        EXPECT_NE(java.find('"' + std::string{text} + '"'), std::string::npos) << text;
+    for (const ControllerMethod& row : kAllMethods) {
+        EXPECT_FALSE(row.identity == Identity::kReads && row.log == Log::kYes) << row.name << " is logged as a change";
+        if (row.identity == Identity::kTicket)
+            EXPECT_TRUE(java.contains('"' + std::string{row.name} + '"')) << row.name;
+    }
 }
 
 TEST(Tickets, ARecordTellsRepeatsFromOvertakenCalls) {
@@ -134,6 +135,8 @@ std::string words(Resource resource) {
             return "login";
         case Resource::kNode:
             return "node";
+        case Resource::kByHandler:
+            return "by handler";
         case Resource::kRoot:
             return "root";
         case Resource::kScope:

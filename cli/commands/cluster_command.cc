@@ -104,7 +104,7 @@ int trust_disks(const CommandLine& line, const ClusterArguments& arguments) {
 }
 
 int show_cluster_status(const CommandLine& line) {
-    const Result<std::string> reply = call_controller(line, cluster::kStatusMethod, "", "status");
+    const Result<std::string> reply = call_controller(line, proto::kStatusMethod, "", "status");
     if (!reply) return fail(line, reply.error());
     const Result<cluster::Status> status = cluster::decode_status(*reply);
     if (!status) return fail(line, status.error());
@@ -248,7 +248,7 @@ void add_maintenance_commands(CLI::App& commands, CommandLine& line, const Share
         "Examples:\n"
         "  millrace cluster resume-retention",
         [&line] {
-            const auto reply = call_controller(line, "/millrace.Cluster/resumeRetention", "", "hold on retention");
+            const auto reply = call_controller(line, proto::kResumeRetentionMethod, "", "hold on retention");
             return reply ? report_done(line, "retention runs") : fail(line, reply.error());
         });
 

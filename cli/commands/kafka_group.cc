@@ -13,6 +13,7 @@
 #include "cli/input/table_text.h"
 #include "cli/render/kafka_group_description.h"
 #include "cli/render/text_table.h"
+#include "common/base/error_reasons.h"
 #include "common/base/text.h"
 #include "common/model/topic.h"
 #include "segmentstore/groups/group_settings.h"
@@ -459,7 +460,7 @@ int run_kafka_group(const CommandLine& line, const KafkaGroupWords& words, std::
     };
     if (const auto code = changes ? confirm_loss(line, words.confirmation, preview) : std::nullopt) return *code;
     const auto reply = call_kafka_groups(line, request);
-    if (!reply && reply.error().detail().ends_with("force the change"))
+    if (!reply && reply.error().is(ErrorReason::kRecordsLocked))
         return fail(line, {reply.error().code(), reply.error().detail() + " with --force"});
     if (!reply) return fail(line, reply.error());
     const std::string name = "Kafka group " + TableText{}.field(words.group);

@@ -12,7 +12,6 @@
 #include "cli/render/kafka_group_description.h"
 #include "cli/render/text_table.h"
 #include "common/base/text.h"
-#include "proto/controller/topic_calls.h"
 #include "proto/records/topic_calls.pb.h"
 
 namespace millrace::cli {

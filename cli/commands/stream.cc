@@ -26,9 +26,7 @@
 #include "common/base/text.h"
 #include "common/model/segment_words.h"
 #include "proto/controller/controller.pb.h"
-#include "proto/controller/copy_calls.h"
 #include "proto/controller/methods.h"
-#include "proto/controller/refusal_reason.h"
 #include "server/frontend/stream_json.h"
 #include "server/os/files.h"
 #include "server/os/wall_time.h"
@@ -178,10 +176,8 @@ Result<std::string> source_of_copy(const CommandLine& line, const StreamName& na
     request.set_scope(name.scope);
     request.set_stream(name.stream);
     request.set_accessoperation(api::StreamInfo::READ);
-    MR_TRY(const std::string body, call_controller(line, proto::controller_method("getStreamConfiguration"),
-                                                   request.SerializeAsString(), "configuration"));
-    api::StreamConfig config;
-    return config.ParseFromString(body) ? proto::added_text(config, proto::kCopyOfField) : "";
+    MR_TRY(const auto config, call_controller(line, proto::kGetStreamConfigurationMethod, request, "configuration"));
+    return config.copy_of();
 }
 
 int describe_stream(const CommandLine& line, const StreamArguments& arguments) {
@@ -196,7 +192,7 @@ int describe_stream(const CommandLine& line, const StreamArguments& arguments) {
         }
         server::SegmentRates rates;
         if (arguments.with_rates || describes_for_person(line)) {
-            const auto reply = call_controller(line, cluster::kRatesMethod,
+            const auto reply = call_controller(line, proto::kRatesMethod,
                                                encode(cluster::RatesRequest{.stream = name.to_string()}), "rates");
             const auto known = reply ? cluster::decode_segment_rates(*reply, name) : reply.error();
             if (!known && arguments.with_rates) return fail(line, known.error());

@@ -42,7 +42,7 @@ Result<HeatmapView> fetch_heatmap(const CommandLine& line, const StreamName& nam
     const std::int64_t give_up_ns = now_ns() + 3'000'000'000;
     cluster::Heatmap heatmap;
     while (true) {
-        MR_TRY(const std::string reply, call_controller(line, cluster::kHeatmapMethod, request, "heatmap"));
+        MR_TRY(const std::string reply, call_controller(line, proto::kHeatmapMethod, request, "heatmap"));
         MR_TRY(heatmap, cluster::decode_heatmap(reply));
         if (!heatmap.columns.empty() || now_ns() >= give_up_ns) break;
         sleep_until_ns(now_ns() + 250'000'000);

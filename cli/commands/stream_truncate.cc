@@ -21,10 +21,11 @@ Result<std::int64_t> safe_time_ms(const CommandLine& line, std::int64_t time_ms)
     records::SafeTime safe;
     safe.set_time_ms(time_ms);
     const std::int64_t asked_ms = since_1970_ms(instant_now());
-    const auto reply = call_controller(line, "/millrace.Cluster/getSafeTime", safe.SerializeAsString(), "time");
+    const auto reply = call_controller(line, proto::kSafeTimeMethod, safe, "time");
     if (!reply && reply.error().is(ErrorCode::kUnsupported)) return time_ms;
     if (!reply) return reply.error();
-    if (!safe.ParseFromString(*reply) || safe.now_ms() < 0 || safe.time_ms() < 0)
+    safe = *reply;
+    if (safe.now_ms() < 0 || safe.time_ms() < 0)
         return Error{ErrorCode::kBadRequest, "the controller's time is malformed"};
     const std::int64_t safe_ms =
         std::min(time_ms, safe.time_ms()) - std::max<std::int64_t>(asked_ms - safe.now_ms(), 0);

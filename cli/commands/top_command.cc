@@ -89,14 +89,14 @@ private:
     Task<void> ask_controller() {
         asked_ = runtime_.clock.now();
         const Result<std::string> rates =
-            co_await controllers_.call(std::string{cluster::kRatesMethod}, encode(cluster::RatesRequest{}));
+            co_await controllers_.call(std::string{proto::kRatesMethod}, encode(cluster::RatesRequest{}));
         view_.rates = rates ? cluster::decode_rates(*rates) : rates.error();
         if (!rates && rates.error().is(ErrorCode::kUnsupported))
             view_.rates = Error{ErrorCode::kUnsupported,
                                 "the controller reports no rates: it is an older Millrace, or another program"};
         // A second call would only wait for the same timeout.
         Result<std::string> status = rates;
-        if (rates) status = co_await controllers_.call(std::string{cluster::kStatusMethod}, "");
+        if (rates) status = co_await controllers_.call(std::string{proto::kStatusMethod}, "");
         view_.status = status ? cluster::decode_status(*status) : status.error();
         view_.time = Instant{std::chrono::milliseconds{unix_now_ms()}};
     }

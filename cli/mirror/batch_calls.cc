@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/mirror/batch_calls.h"
 
+#include "common/base/error_reasons.h"
+#include "common/model/copy.h"
 #include "common/transport/connection.h"
 #include "common/transport/requests.h"
 
@@ -21,7 +23,9 @@ Error refusal_in(const wire::Message& reply) {
     const auto* const refused = std::get_if<wire::ErrorMessage>(&reply);
     if (refused == nullptr) return {ErrorCode::kWrongHost, "the mirror topic's partition is moving to another node"};
     if (auto limit = client::limit_refusal(refused->message)) return *limit;
-    return {refused->error_code == 0 ? ErrorCode::kInvalidArgument : ErrorCode::kUnavailable, refused->message};
+    // The data port's replies have no room for a reason, so a fixed sentence stands for it.
+    return Error{refused->error_code == 0 ? ErrorCode::kInvalidArgument : ErrorCode::kUnavailable, refused->message}
+        .because(refused->message.contains(kIsNoCopy) ? ErrorReason::kNoCopy : ErrorReason::kNone);
 }
 
 }  // namespace

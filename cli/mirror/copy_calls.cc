@@ -1,25 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/mirror/copy_calls.h"
 
-#include "proto/controller/copy_calls.h"
+#include "client/control/call_into.h"
 
 namespace millrace::mirror {
 
 namespace {
 
-Task<Result<records::Copy>> call_for_copy(client::ControllerClient& controller, std::string_view method,
+Task<Result<records::Copy>> call_for_copy(client::ControllerClient& controller,
+                                          const proto::Call<records::CopyRequest, records::Copy>& method,
                                           StreamName stream, records::CopyRequest request) {
     request.set_scope(stream.scope);
     request.set_stream(stream.stream);
-    const auto answer = co_await controller.controllers().call(std::string{method}, request.SerializeAsString(),
-                                                               controller.for_workflow());
+    Result<records::Copy> answer =
+        co_await client::ask(controller, method, std::move(request), controller.for_workflow());
     if (!answer && answer.error().is(ErrorCode::kUnsupported))
         co_return Error{ErrorCode::kUnsupported,
                         "the target cannot hold mirror streams or topics: it is an older Millrace. Upgrade it"};
-    if (!answer) co_return answer.error();
-    records::Copy copy;
-    if (copy.ParseFromString(answer->body)) co_return copy;
-    co_return Error{ErrorCode::kBadRequest, "the controller's description of " + stream.to_string() + " is malformed"};
+    co_return answer;
 }
 
 Task<Result<Listing>> list_each_scope(client::ControllerClient& controller, std::vector<std::string> scopes) {

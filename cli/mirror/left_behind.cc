@@ -2,8 +2,8 @@
 #include "cli/mirror/left_behind.h"
 
 #include "cli/mirror/copy_calls.h"
+#include "client/control/call_into.h"
 #include "client/table/calls.h"
-#include "common/schema/registry_terms.h"
 #include "proto/records/schemas.pb.h"
 
 namespace millrace::mirror {
@@ -15,14 +15,12 @@ Task<Result<std::set<std::string>>> list_subjects(client::ControllerClient& cont
     records::SchemaRequest request;
     request.set_action(records::SchemaRequest::LIST_SUBJECTS);
     request.set_scope(std::move(scope));
-    const auto body = co_await controller.call(std::string{schema::method_for(request)}, request.SerializeAsString());
-    if (!body && !body.error().is(ErrorCode::kUnsupported) && !body.error().is(ErrorCode::kNotFound))
-        co_return body.error();
-    records::SchemaReply reply;
-    if (body && !reply.ParseFromString(*body))
-        co_return Error{ErrorCode::kBadRequest, "the registry's reply is malformed"};
+    const auto reply = co_await client::ask(controller, proto::call_for(request), request);
     std::set<std::string> subjects;
-    for (const records::SchemaReply::Version& version : reply.versions()) subjects.insert(version.subject());
+    if (!reply && (reply.error().is(ErrorCode::kUnsupported) || reply.error().is(ErrorCode::kNotFound)))
+        co_return subjects;
+    if (!reply) co_return reply.error();
+    for (const records::SchemaReply::Version& version : reply->versions()) subjects.insert(version.subject());
     co_return subjects;
 }
 

@@ -6,13 +6,14 @@
 #include "cli/mirror/batch_calls.h"
 #include "cli/mirror/copy_calls.h"
 #include "cli/mirror/finished_copy.h"
+#include "client/control/call_into.h"
 #include "client/streams/stream_admin.h"
+#include "common/base/error_reasons.h"
 #include "common/base/text.h"
 #include "common/model/copy.h"
 #include "common/model/offset_gap.h"
 #include "common/model/topic_limits.h"
 #include "common/runtime/at_once.h"
-#include "proto/controller/topic_calls.h"
 #include "proto/records/topic_calls.pb.h"
 
 namespace millrace::mirror {
@@ -32,8 +33,7 @@ Task<Result<std::int64_t>> skip_lost_offsets(BatchCalls& calls, StreamName strea
     if (skipped && !skipped->stored)
         co_return Error{ErrorCode::kUnavailable, "a mirror still writes this topic. Stop it"};
     // A sealed copy gives out no offset. An earlier finish, which has left its gaps first, may have ended this copy.
-    if (!skipped && !skipped.error().is(ErrorCode::kSealed) &&
-        skipped.error().detail().find(kIsNoCopy) == std::string::npos)
+    if (!skipped && !skipped.error().is(ErrorCode::kSealed) && !skipped.error().is(ErrorReason::kNoCopy))
         co_return skipped.error();
     co_return found.end;
 }
@@ -48,8 +48,7 @@ Task<Result<void>> lift_limits(client::ClientCore& target, records::TopicRequest
         change.set_name(setting.name());
         change.set_value("-1");
     }
-    MR_CO_TRY_VOID(
-        co_await target.controller.call(std::string{proto::kChangeTopicMethod}, request.SerializeAsString()));
+    MR_CO_TRY_VOID(co_await client::ask(target.controller, proto::kChangeTopicMethod, std::move(request)));
     co_return ok();
 }
 
@@ -61,11 +60,8 @@ Task<Result<std::string>> end_topic(const Context& context, BatchCalls& calls, S
     request.set_scope(stream.scope);
     request.set_topic(name);
     request.set_with_offsets(true);
-    MR_CO_TRY(const std::string reply,
-              co_await target.controller.call(std::string{proto::kDescribeTopicMethod}, request.SerializeAsString()));
-    records::Topic topic;
-    if (!topic.ParseFromString(reply))
-        co_return Error{ErrorCode::kBadRequest, "the controller's description of topic " + name + " is malformed"};
+    MR_CO_TRY(const records::Topic topic,
+              co_await client::ask(target.controller, proto::kDescribeTopicMethod, request));
     if (keeps_all) MR_CO_TRY_VOID(co_await lift_limits(target, request, topic));
     std::vector<std::string> ends(static_cast<std::size_t>(topic.partitions_size()));
     const std::int64_t now_ms = target.runtime.clock.wall_now().time_since_epoch().count();

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "client/control/call_into.h"
 #include "client/group/bookmarking.h"
 #include "client/group/calls.h"
 #include "client/group/codec.h"
@@ -48,14 +49,6 @@ groups::Segment in_target(const Patterns& patterns, const groups::Segment& segme
 template <class Key, class Value>
 void rename_keys(const Patterns& patterns, std::map<Key, Value>& map) {
     for (auto& [key, value] : std::exchange(map, {})) map.emplace(in_target(patterns, key), std::move(value));
-}
-
-template <class Reply>
-Task<Result<Reply>> call_for_bookmark(client::ControllerClient& controller, std::string name, std::string request) {
-    MR_CO_TRY(const std::string body, co_await controller.call("/millrace.Cluster/" + name, std::move(request)));
-    Reply reply;
-    if (reply.ParseFromString(body)) co_return reply;
-    co_return Error{ErrorCode::kBadRequest, "the controller's reply to " + name + " is malformed"};
 }
 
 void raise_to(const records::Bookmark& bookmark, std::map<StreamName, Offsets>& cuts) {
@@ -113,8 +106,7 @@ Task<Result<void>> Positions::list(Listing source) {
         records::BookmarksRequest request;
         request.set_scope(scope);
         do {
-            const auto page = co_await call_for_bookmark<records::Bookmarks>(sides_.source.controller, "listBookmarks",
-                                                                             request.SerializeAsString());
+            const auto page = co_await client::ask(sides_.source.controller, proto::kListBookmarksMethod, request);
             // Pravega has no bookmarks.
             if (!page && is_final(page.error()) && !page.error().is(ErrorCode::kClosed)) break;
             if (!page) co_return Error{page.error()}.while_doing("the source");
@@ -301,8 +293,7 @@ Task<Result<void>> Positions::store_bookmark(Owner bookmark, Position wanted, Kn
     records::BookmarkRequest request;
     request.set_scope(bookmark.scope);
     request.set_name(bookmark.name);
-    const auto found =
-        co_await call_for_bookmark<records::Bookmark>(target, "describeBookmark", request.SerializeAsString());
+    const auto found = co_await client::ask(target, proto::kDescribeBookmarkMethod, request);
     if (!found && !found.error().is(ErrorCode::kNotFound)) co_return found.error();
     Cuts present;
     if (found) raise_to(*found, present);
@@ -325,19 +316,16 @@ Task<Result<void>> Positions::store_bookmark(Owner bookmark, Position wanted, Kn
     }
     // The program that goes on here after a failover becomes the owner.
     request.set_for_others(true);
-    const auto call = [&](const char* name) {
-        return call_for_bookmark<records::BookmarkReply>(target, name, request.SerializeAsString());
-    };
     // Each open has a line in the target's audit log, so the mirror opens only when it holds no current version.
     for (;;) {
         const std::string version = std::exchange(known.version, {});
         const bool opens = version.empty() || !request.mutable_version()->ParseFromString(version);
         if (opens) {
             request.set_request(sides_.runtime.random.next() | 1);
-            MR_CO_TRY(const auto opened, co_await call("openBookmark"));
+            MR_CO_TRY(const auto opened, co_await client::ask(target, proto::kOpenBookmarkMethod, request));
             *request.mutable_version() = opened.version();
         }
-        MR_CO_TRY(const auto done, co_await call("commitBookmark"));
+        MR_CO_TRY(const auto done, co_await client::ask(target, proto::kCommitBookmarkMethod, request));
         if (done.outcome() == records::BookmarkReply::OK) {
             known.version = done.version().SerializeAsString();
             co_return ok();

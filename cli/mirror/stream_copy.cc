@@ -8,11 +8,12 @@
 #include "cli/mirror/histories.h"
 #include "client/control/call_into.h"
 #include "client/streams/segment_questions.h"
+#include "common/base/error_reasons.h"
 #include "common/runtime/at_once.h"
 #include "common/runtime/mutant.h"
 #include "controller/stream/cut.h"
+#include "proto/controller/added_fields.h"
 #include "proto/controller/controller.pb.h"
-#include "proto/controller/refusal_reason.h"
 
 namespace millrace::mirror {
 
@@ -27,7 +28,6 @@ using records::CopyRequest;
 constexpr std::int32_t kChunkEpochs = 64;
 // The source is about to end its scale or its seal.
 constexpr std::chrono::milliseconds kNextEpochPoll{50};
-constexpr std::string_view kSourceIsTopic = "the source is a topic";
 
 records::CopySegment& add_range(const client::SegmentRange& segment, CopySegments& to) {
     records::CopySegment& added = *to.Add();
@@ -129,7 +129,7 @@ Task<Result<void>> StreamCopy::open() {
     Result<records::Copy> found = co_await describe_copy(sides_.target.controller, to_);
     if (found ? !found->topic().empty() : found.error().is(ErrorCode::kNotFound)) {
         Result<std::string> config = co_await source_config();
-        met_topic_ = !config && config.error().detail().starts_with(kSourceIsTopic);
+        met_topic_ = !config && config.error().is(ErrorReason::kSourceIsTopic);
         if (!config) co_return config.error();
         if (!found && sides_.context.is_dry_run) co_return ok();
         if (!found) found = co_await create(std::move(*config));
@@ -441,16 +441,17 @@ Task<Result<std::string>> StreamCopy::source_config() {
     client::ControllerClient& source = sides_.source.controller;
     const api::StreamInfo request = info_of(from_);
     api::StreamConfig config;
-    MR_CO_TRY_VOID(co_await client::call_into(source, "getStreamConfiguration", source.normally(), request, config));
-    if (const std::string topic = proto::topic_name(config); !topic.empty()) {
+    MR_CO_TRY_VOID(
+        co_await client::call_into(source, proto::kGetStreamConfigurationMethod, source.normally(), request, config));
+    if (const std::string topic = config.topic_name(); !topic.empty()) {
         co_return Error{ErrorCode::kUnsupported,
-                        std::string{kSourceIsTopic} +
-                            ", and its mirrored events would lose their keys and offsets. Copy it "
-                            "from the source's Kafka port with --topics " +
-                            topic};
+                        "the source is a topic, and its mirrored events would lose their keys and offsets. Copy it "
+                        "from the source's Kafka port with --topics " +
+                            topic}
+            .because(ErrorReason::kSourceIsTopic);
     }
     config.clear_streaminfo();
-    config.DiscardUnknownFields();
+    proto::clear_added_fields(config);
     co_return config.SerializeAsString();
 }
 
@@ -459,7 +460,7 @@ Task<Result<Offsets>> StreamCopy::source_head() {
     api::GetSegmentsRequest request;
     *request.mutable_streaminfo() = info_of(from_);
     api::SegmentsAtTime reply;
-    MR_CO_TRY_VOID(co_await client::call_into(source, "getSegments", source.normally(), request, reply));
+    MR_CO_TRY_VOID(co_await client::call_into(source, proto::kGetSegmentsMethod, source.normally(), request, reply));
     Offsets head;
     for (const auto& one : reply.segments()) head[SegmentId{one.segmentid().segmentid()}] = one.offset();
     co_return head;

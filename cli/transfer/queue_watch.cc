@@ -57,7 +57,7 @@ void QueueWatch::report_losses(const records::KafkaQueue& queue) {
     report.set_action(records::QueueRequest::REPORT);
     report.set_scope(group_.scope);
     report.set_group(group_.group);
-    (void)call_controller(line_, proto::kKafkaQueuesMethod, report.SerializeAsString(), "queues");
+    (void)call_controller(line_, proto::kKafkaQueuesMethod, report, "queues");
 }
 
 }  // namespace millrace::cli

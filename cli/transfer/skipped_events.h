@@ -4,7 +4,7 @@
 #pragma once
 
 #include "cli/command.h"
-#include "common/wire/deletion_note.h"
+#include "common/base/error_reasons.h"
 
 namespace millrace::cli {
 
@@ -18,7 +18,7 @@ public:
     void fix_start() { has_start_ = true; }
 
     void note(const Error& truncation) {
-        const bool is_loss = truncation.detail().contains(wire::kLossNote);
+        const bool is_loss = truncation.is(ErrorReason::kAcceptedLoss);
         remark(line_,
                truncation.detail() + (is_loss ? "; continuing there" : "; continuing at the oldest remaining event"));
         has_lost_ |= is_loss;

@@ -125,7 +125,8 @@ Task<Result<std::string>> Tokens::ask(Key key) {
     request.set_stream(key.first.stream);
     request.set_accessoperation(key.second == Permission::kRead ? api::StreamInfo::READ : api::StreamInfo::WRITE);
     api::DelegationToken reply;
-    const auto called = co_await call_into(controller_, "getDelegationToken", controller_.briefly(), request, reply);
+    const auto called =
+        co_await call_into(controller_, proto::kGetDelegationTokenMethod, controller_.briefly(), request, reply);
     // The question changes nothing, so its fate must not become that of the caller's request.
     if (!called) co_return Error{called.error()}.not_applied();
     co_return reply.delegationtoken();

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/bookmark/bookmark_calls.h"
 
+#include "client/control/call_into.h"
 #include "client/group/frontier.h"
 #include "client/transaction/transaction_core.h"
 #include "common/base/error_reasons.h"
 #include "common/runtime/mutant.h"
-#include "proto/controller/bookmark_calls.h"
 #include "proto/records/bookmarks.pb.h"
 
 namespace millrace::client {
@@ -71,26 +71,25 @@ Task<Result<BookmarkDescription>> to_description(ClientCore& client, const recor
     co_return description;
 }
 
-// The reply lives in the caller's frame. Returns whether an earlier attempt may have taken effect.
-Task<Result<Fate>> call_for_bookmark(ClientCore& client, std::string_view method, std::string request,
-                                     google::protobuf::MessageLite& reply) {
+// The messages live in the caller's frame. Returns whether an earlier attempt may have taken effect.
+template <class Request, class Reply>
+Task<Result<Fate>> call_for_bookmark(ClientCore& client, const proto::Call<Request, Reply>& method,
+                                     const Request& request, Reply& reply) {
     CallTimeouts timeouts = client.controller.normally();
-    timeouts.changes = method == proto::kCommitBookmarkMethod || method == proto::kDeleteBookmarkMethod;
+    timeouts.changes = method.name == "commitBookmark" || method.name == "deleteBookmark";
     timeouts.held = kBookmarkReplyTime;
-    const auto answer =
-        co_await client.controller.controllers().call(std::string{method}, std::move(request), timeouts);
+    const Result<Fate> answer = co_await call_into(client.controller, method, timeouts, request, reply);
     if (!answer && answer.error().is(ErrorCode::kUnsupported)) {
         co_return Error{ErrorCode::kUnsupported,
                         "the controller has no bookmarks: it is an older Millrace, or another program"};
     }
-    if (!answer) co_return answer.error();
-    if (reply.ParseFromString(answer->body)) co_return answer->before;
-    co_return Error{ErrorCode::kBadRequest, "the controller's reply about a bookmark is malformed", Fate::kUnknown};
+    co_return answer;
 }
 
-Task<Result<BookmarkReply>> fencing_call(ClientCore& client, std::string_view method, BookmarkRequest request) {
+Task<Result<BookmarkReply>> fencing_call(ClientCore& client, const proto::Call<BookmarkRequest, BookmarkReply>& method,
+                                         BookmarkRequest request) {
     BookmarkReply reply;
-    MR_CO_TRY_VOID(co_await call_for_bookmark(client, method, request.SerializeAsString(), reply));
+    MR_CO_TRY_VOID(co_await call_for_bookmark(client, method, request, reply));
     if (reply.outcome() == BookmarkReply::OK) co_return reply;
     co_return Error{ErrorCode::kFenced, "reader group " + request.scope() + "/" + request.name() + " is being reset"};
 }
@@ -150,7 +149,7 @@ Task<Result<void>> BookmarkCore::commit(TransactionCores transactions, std::vect
     }
     BookmarkReply reply;
     if (outcome) {
-        const Result<Fate> called = co_await call_for_bookmark(client_, proto::kCommitBookmarkMethod, bytes, reply);
+        const Result<Fate> called = co_await call_for_bookmark(client_, proto::kCommitBookmarkMethod, request, reply);
         if (!called) outcome = called.error();
         if ((called ? *called : called.error().fate()) == Fate::kUnknown) fate_ = Fate::kUnknown;
     }
@@ -190,8 +189,7 @@ Task<Result<std::vector<Position>>> recover_bookmarks(ClientCore& client, Bookma
 Task<Result<BookmarkDescription>> describe_bookmark(ClientCore& client, BookmarkName name) {
     MR_CO_TRY(const BookmarkRequest request, bookmark_request(name));
     records::Bookmark reply;
-    MR_CO_TRY_VOID(
-        co_await call_for_bookmark(client, proto::kDescribeBookmarkMethod, request.SerializeAsString(), reply));
+    MR_CO_TRY_VOID(co_await call_for_bookmark(client, proto::kDescribeBookmarkMethod, request, reply));
     co_return co_await to_description(client, reply);
 }
 
@@ -209,8 +207,7 @@ Task<Result<void>> visit_bookmarks(ClientCore& client, std::string scope,
     request.set_scope(scope);
     do {
         records::Bookmarks page;
-        const auto called =
-            co_await call_for_bookmark(client, proto::kListBookmarksMethod, request.SerializeAsString(), page);
+        const auto called = co_await call_for_bookmark(client, proto::kListBookmarksMethod, request, page);
         if (!called && called.error().is(ErrorCode::kNotFound)) co_return does_not_exist(Missing::Kind::kScope, scope);
         MR_CO_TRY_VOID(called);
         for (const records::Bookmark& one : page.bookmarks()) {
@@ -244,8 +241,7 @@ Task<Result<BookmarkDescription>> with_lag(ClientCore& client, BookmarkDescripti
 Task<Result<void>> unmark_bookmark(ClientCore& client, BookmarkName name) {
     MR_CO_TRY(BookmarkRequest request, bookmark_request(name));
     records::Bookmark seen;
-    MR_CO_TRY_VOID(
-        co_await call_for_bookmark(client, proto::kDescribeBookmarkMethod, request.SerializeAsString(), seen));
+    MR_CO_TRY_VOID(co_await call_for_bookmark(client, proto::kDescribeBookmarkMethod, request, seen));
     if (seen.mark_stamp() == 0) co_return ok();
     request.set_unmarks(seen.mark_stamp());
     request.set_request(client.runtime.random.next() | 1);
@@ -257,8 +253,7 @@ Task<Result<void>> unmark_bookmark(ClientCore& client, BookmarkName name) {
 Task<Result<void>> delete_bookmark(ClientCore& client, BookmarkName name) {
     MR_CO_TRY(const BookmarkRequest request, bookmark_request(name));
     BookmarkReply reply;
-    MR_CO_TRY_VOID(
-        co_await call_for_bookmark(client, proto::kDeleteBookmarkMethod, request.SerializeAsString(), reply));
+    MR_CO_TRY_VOID(co_await call_for_bookmark(client, proto::kDeleteBookmarkMethod, request, reply));
     co_return ok();
 }
 

@@ -8,9 +8,7 @@
 
 #include "common/base/error_reasons.h"
 #include "proto/controller/controller.pb.h"
-#include "proto/controller/create_id.h"
 #include "proto/controller/methods.h"
-#include "proto/controller/refusal_reason.h"
 #include "proto/records/topic_calls.pb.h"
 
 namespace millrace::client {
@@ -183,33 +181,34 @@ Task<Result<std::string>> ControllerClient::call(std::string method, std::string
     co_return std::move(answer.body);
 }
 
-template <class Reply, class Ask>
-Task<Result<Reply>> ControllerClient::ask(std::string_view name, Ask request, CallTimeouts call_timeouts) {
-    MR_CO_TRY(const auto answer,
-              co_await controllers_.call(proto::controller_method(name), request.SerializeAsString(), call_timeouts));
-    co_return parsed<Reply>(answer.body, controllers_.answered_last(), name);
+template <class Call>
+Task<Result<typename Call::Reply>> ControllerClient::ask(const Call& call, typename Call::Request request,
+                                                         CallTimeouts call_timeouts) {
+    MR_CO_TRY(const auto answer, co_await controllers_.call(call.path(), request.SerializeAsString(), call_timeouts));
+    co_return parsed<typename Call::Reply>(answer.body, controllers_.answered_last(), call.name);
 }
 
-template <class Reply, class Ask, class Judge>
-Task<std::invoke_result_t<Judge, const Reply&>> ControllerClient::change(std::optional<StreamName> about,
-                                                                         std::string_view name, Ask request,
-                                                                         Judge judge) {
-    auto answer =
-        co_await controllers_.call(proto::controller_method(name), request.SerializeAsString(), for_workflow());
+template <class Call, class Judge>
+Task<std::invoke_result_t<Judge, const typename Call::Reply&>> ControllerClient::change(std::optional<StreamName> about,
+                                                                                        const Call& call,
+                                                                                        typename Call::Request request,
+                                                                                        Judge judge) {
+    auto answer = co_await controllers_.call(call.path(), request.SerializeAsString(), for_workflow());
     if (!answer) {
         if (!about || !answer.error().is(ErrorCode::kNotFound)) co_return std::move(answer).error();
         co_return refusal(no_such_stream(*about), answer.error().fate());
     }
-    MR_CO_TRY(const Reply reply, parsed<Reply>(answer->body, controllers_.answered_last(), name));
+    MR_CO_TRY(const auto reply, parsed<typename Call::Reply>(answer->body, controllers_.answered_last(), call.name));
     auto result = judge(reply);
     if (!result) co_return refusal(std::move(result).error(), answer->before);
     co_return result;
 }
 
-template <class Reply, class Ask>
-Task<Result<Reply>> ControllerClient::ask_about(StreamName stream, std::string_view name, Ask request,
-                                                CallTimeouts call_timeouts) {
-    auto reply = co_await ask<Reply>(name, std::move(request), call_timeouts);
+template <class Call>
+Task<Result<typename Call::Reply>> ControllerClient::ask_about(StreamName stream, const Call& call,
+                                                               typename Call::Request request,
+                                                               CallTimeouts call_timeouts) {
+    auto reply = co_await ask(call, std::move(request), call_timeouts);
     if (!reply && reply.error().is(ErrorCode::kNotFound)) co_return no_such_stream(stream);
     co_return reply;
 }
@@ -217,39 +216,40 @@ Task<Result<Reply>> ControllerClient::ask_about(StreamName stream, std::string_v
 Task<Result<bool>> ControllerClient::create_scope(std::string scope) {
     pb::ScopeInfo request;
     request.set_scope(scope);
-    proto::set_create_id(request, new_create_id());
-    co_return co_await change<pb::CreateScopeStatus>(
-        std::nullopt, "createScope", std::move(request), [&](const pb::CreateScopeStatus& reply) -> Result<bool> {
-            switch (reply.status()) {
-                case pb::CreateScopeStatus::SUCCESS:
-                    return true;
-                case pb::CreateScopeStatus::SCOPE_EXISTS:
-                    return false;
-                case pb::CreateScopeStatus::INVALID_SCOPE_NAME:
-                    return Error{ErrorCode::kInvalidArgument, "'" + scope + "' is not a legal scope name"};
-                default:
-                    return refused("create scope " + scope, reply.status());
-            }
-        });
+    request.set_create_id(new_create_id());
+    co_return co_await change(std::nullopt, proto::kCreateScopeMethod, std::move(request),
+                              [&](const pb::CreateScopeStatus& reply) -> Result<bool> {
+                                  switch (reply.status()) {
+                                      case pb::CreateScopeStatus::SUCCESS:
+                                          return true;
+                                      case pb::CreateScopeStatus::SCOPE_EXISTS:
+                                          return false;
+                                      case pb::CreateScopeStatus::INVALID_SCOPE_NAME:
+                                          return Error{ErrorCode::kInvalidArgument,
+                                                       "'" + scope + "' is not a legal scope name"};
+                                      default:
+                                          return refused("create scope " + scope, reply.status());
+                                  }
+                              });
 }
 
 Task<Result<void>> ControllerClient::delete_scope(std::string scope) {
     pb::ScopeInfo request;
     request.set_scope(scope);
-    co_return co_await change<pb::DeleteScopeStatus>(
-        std::nullopt, "deleteScope", std::move(request), [&](const pb::DeleteScopeStatus& reply) -> Result<void> {
-            switch (reply.status()) {
-                case pb::DeleteScopeStatus::SUCCESS:
-                    return ok();
-                case pb::DeleteScopeStatus::SCOPE_NOT_FOUND:
-                    return no_such_scope(scope);
-                case pb::DeleteScopeStatus::SCOPE_NOT_EMPTY:
-                    return Error{ErrorCode::kFailedPrecondition,
-                                 "scope " + scope + " is not empty; delete its contents first"};
-                default:
-                    return refused("delete scope " + scope, reply.status());
-            }
-        });
+    co_return co_await change(std::nullopt, proto::kDeleteScopeMethod, std::move(request),
+                              [&](const pb::DeleteScopeStatus& reply) -> Result<void> {
+                                  switch (reply.status()) {
+                                      case pb::DeleteScopeStatus::SUCCESS:
+                                          return ok();
+                                      case pb::DeleteScopeStatus::SCOPE_NOT_FOUND:
+                                          return no_such_scope(scope);
+                                      case pb::DeleteScopeStatus::SCOPE_NOT_EMPTY:
+                                          return Error{ErrorCode::kFailedPrecondition,
+                                                       "scope " + scope + " is not empty; delete its contents first"};
+                                      default:
+                                          return refused("delete scope " + scope, reply.status());
+                                  }
+                              });
 }
 
 Task<Result<std::vector<std::string>>> ControllerClient::list_scopes() {
@@ -258,7 +258,7 @@ Task<Result<std::vector<std::string>>> ControllerClient::list_scopes() {
     while (names.size() < kNamesMax) {
         pb::ScopesRequest request;
         request.mutable_continuationtoken()->set_token(token);
-        MR_CO_TRY(auto page, co_await ask<pb::ScopesResponse>("listScopes", std::move(request), normally()));
+        MR_CO_TRY(auto page, co_await ask(proto::kListScopesMethod, std::move(request), normally()));
         if (page.scopes().empty()) break;
         names.insert(names.end(), page.scopes().begin(), page.scopes().end());
         token = page.continuationtoken().token();
@@ -270,22 +270,23 @@ Task<Result<bool>> ControllerClient::create_stream(StreamName stream, StreamConf
     pb::StreamConfig request;
     *request.mutable_streaminfo() = info_of(stream);
     put_config(config, request);
-    proto::set_create_id(request, new_create_id());
-    co_return co_await change<pb::CreateStreamStatus>(
-        std::nullopt, "createStream", std::move(request), [&](const pb::CreateStreamStatus& reply) -> Result<bool> {
-            switch (reply.status()) {
-                case pb::CreateStreamStatus::SUCCESS:
-                    return true;
-                case pb::CreateStreamStatus::STREAM_EXISTS:
-                    return false;
-                case pb::CreateStreamStatus::SCOPE_NOT_FOUND:
-                    return no_such_scope(stream.scope);
-                case pb::CreateStreamStatus::INVALID_STREAM_NAME:
-                    return Error{ErrorCode::kInvalidArgument, "'" + stream.stream + "' is not a legal stream name"};
-                default:
-                    return refused("create stream " + stream.to_string(), reply.status());
-            }
-        });
+    request.set_create_id(new_create_id());
+    co_return co_await change(std::nullopt, proto::kCreateStreamMethod, std::move(request),
+                              [&](const pb::CreateStreamStatus& reply) -> Result<bool> {
+                                  switch (reply.status()) {
+                                      case pb::CreateStreamStatus::SUCCESS:
+                                          return true;
+                                      case pb::CreateStreamStatus::STREAM_EXISTS:
+                                          return false;
+                                      case pb::CreateStreamStatus::SCOPE_NOT_FOUND:
+                                          return no_such_scope(stream.scope);
+                                      case pb::CreateStreamStatus::INVALID_STREAM_NAME:
+                                          return Error{ErrorCode::kInvalidArgument,
+                                                       "'" + stream.stream + "' is not a legal stream name"};
+                                      default:
+                                          return refused("create stream " + stream.to_string(), reply.status());
+                                  }
+                              });
 }
 
 Task<Result<std::vector<std::string>>> ControllerClient::list_streams(std::string scope) {
@@ -295,7 +296,7 @@ Task<Result<std::vector<std::string>>> ControllerClient::list_streams(std::strin
         pb::StreamsInScopeRequest request;
         request.mutable_scope()->set_scope(scope);
         request.mutable_continuationtoken()->set_token(token);
-        auto page = co_await ask<pb::StreamsInScopeResponse>("listStreamsInScope", std::move(request), normally());
+        auto page = co_await ask(proto::kListStreamsInScopeMethod, std::move(request), normally());
         if (!page) {
             if (page.error().is(ErrorCode::kNotFound)) co_return no_such_scope(scope);
             co_return std::move(page).error();
@@ -317,24 +318,24 @@ Task<Result<StreamConfig>> ControllerClient::configuration(StreamName stream) {
 }
 
 Task<Result<StreamKind>> ControllerClient::kind(StreamName stream, std::optional<CallTimeouts> call_timeouts) {
-    MR_CO_TRY(const auto reply, co_await ask_about<pb::StreamConfig>(stream, "getStreamConfiguration", info_of(stream),
-                                                                     call_timeouts.value_or(normally())));
-    co_return StreamKind{config_of(reply), proto::topic_name(reply)};
+    MR_CO_TRY(const auto reply, co_await ask_about(stream, proto::kGetStreamConfigurationMethod, info_of(stream),
+                                                   call_timeouts.value_or(normally())));
+    co_return StreamKind{config_of(reply), reply.topic_name()};
 }
 
 Task<Result<TopicState>> ControllerClient::topic_state(StreamName stream, CallTimeouts call_timeouts) {
     MR_CO_TRY(const auto reply,
-              co_await ask_about<pb::StreamConfig>(stream, "getStreamConfiguration", info_of(stream), call_timeouts));
+              co_await ask_about(stream, proto::kGetStreamConfigurationMethod, info_of(stream), call_timeouts));
     records::TopicRouting given;
-    bool is_sound = given.ParseFromString(proto::added_text(reply, proto::kTopicRoutingField));
+    bool is_sound = given.ParseFromString(reply.topic_routing());
     KeyRouting routing{StreamEpoch{given.epoch()}};
     for (int i = 1; i < given.bounds_size(); i += 2) {
         routing.partitions.push_back({given.bounds(i - 1), given.bounds(i)});
         is_sound = is_sound && given.bounds(i - 1) < given.bounds(i);
     }
     if (!is_sound) co_return Error{ErrorCode::kBadRequest, "the controller's routing of a topic is malformed"};
-    co_return TopicState{proto::topic_name(reply).empty() ? nullptr : std::make_shared<KeyRouting>(std::move(routing)),
-                         !proto::coming_topic_name(reply).empty(), given.changing()};
+    co_return TopicState{reply.topic_name().empty() ? nullptr : std::make_shared<KeyRouting>(std::move(routing)),
+                         !reply.coming_topic_name().empty(), given.changing()};
 }
 
 Task<Result<void>> ControllerClient::change_configuration(StreamName stream, ConfigChange edit) {
@@ -349,16 +350,15 @@ Task<Result<void>> ControllerClient::change_configuration(StreamName stream, Con
     std::string expected;
     for (int attempt = 0; attempt < kAttempts; ++attempt) {
         MR_CO_TRY(auto request,
-                  co_await ask_about<pb::StreamConfig>(stream, "getStreamConfiguration", info_of(stream), normally()));
+                  co_await ask_about(stream, proto::kGetStreamConfigurationMethod, info_of(stream), normally()));
         *request.mutable_streaminfo() = info_of(stream);
         if (request.SerializeAsString() == expected) break;
         expected = request.SerializeAsString();
         StreamConfig config = config_of(request);
         MR_CO_TRY_VOID(edit(config));
         put_config(config, request);
-        request.GetReflection()->MutableUnknownFields(&request)->AddLengthDelimited(proto::kExpectedConfigField,
-                                                                                    expected);
-        updated = co_await change<pb::UpdateStreamStatus>(stream, "updateStream", std::move(request), judge);
+        request.set_expected_config(expected);
+        updated = co_await change(stream, proto::kUpdateStreamMethod, std::move(request), judge);
         if (updated || !updated.error().is(ErrorCode::kFailedPrecondition)) break;
     }
     co_return updated;
@@ -368,8 +368,8 @@ Task<Result<void>> ControllerClient::truncate(StreamName stream, std::map<Segmen
     pb::StreamCut request;
     *request.mutable_streaminfo() = info_of(stream);
     for (const auto& [segment, offset] : cut) (*request.mutable_cut())[segment.value] = offset;
-    co_return co_await change<pb::UpdateStreamStatus>(
-        stream, "truncateStream", std::move(request), [&](const pb::UpdateStreamStatus& reply) {
+    co_return co_await change(
+        stream, proto::kTruncateStreamMethod, std::move(request), [&](const pb::UpdateStreamStatus& reply) {
             return update_result(stream, reply, "it cannot be truncated",
                                  "stream " + stream.to_string() +
                                      " cannot be truncated there: the position is before its head for some keys, "
@@ -378,24 +378,24 @@ Task<Result<void>> ControllerClient::truncate(StreamName stream, std::map<Segmen
 }
 
 Task<Result<void>> ControllerClient::seal(StreamName stream) {
-    co_return co_await change<pb::UpdateStreamStatus>(
-        stream, "sealStream", info_of(stream), [&](const pb::UpdateStreamStatus& reply) -> Result<void> {
-            switch (reply.status()) {
-                case pb::UpdateStreamStatus::SUCCESS:
-                case pb::UpdateStreamStatus::STREAM_SEALED:
-                    return ok();
-                case pb::UpdateStreamStatus::STREAM_NOT_FOUND:
-                case pb::UpdateStreamStatus::SCOPE_NOT_FOUND:
-                    return no_such_stream(stream);
-                default:
-                    return refused("seal stream " + stream.to_string(), reply.status());
-            }
-        });
+    co_return co_await change(stream, proto::kSealStreamMethod, info_of(stream),
+                              [&](const pb::UpdateStreamStatus& reply) -> Result<void> {
+                                  switch (reply.status()) {
+                                      case pb::UpdateStreamStatus::SUCCESS:
+                                      case pb::UpdateStreamStatus::STREAM_SEALED:
+                                          return ok();
+                                      case pb::UpdateStreamStatus::STREAM_NOT_FOUND:
+                                      case pb::UpdateStreamStatus::SCOPE_NOT_FOUND:
+                                          return no_such_stream(stream);
+                                      default:
+                                          return refused("seal stream " + stream.to_string(), reply.status());
+                                  }
+                              });
 }
 
 Task<Result<void>> ControllerClient::remove(StreamName stream) {
-    co_return co_await change<pb::DeleteStreamStatus>(
-        stream, "deleteStream", info_of(stream), [&](const pb::DeleteStreamStatus& reply) -> Result<void> {
+    co_return co_await change(
+        stream, proto::kDeleteStreamMethod, info_of(stream), [&](const pb::DeleteStreamStatus& reply) -> Result<void> {
             switch (reply.status()) {
                 case pb::DeleteStreamStatus::SUCCESS:
                     return ok();
@@ -422,9 +422,9 @@ Task<Result<StreamEpoch>> ControllerClient::start_scale(StreamName stream, std::
         entry->set_end(range.high);
     }
     request.set_scaletimestamp(runtime_.clock.wall_now().time_since_epoch().count());
-    co_return co_await change<pb::ScaleResponse>(
-        stream, "scale", std::move(request), [&](const pb::ScaleResponse& reply) -> Result<StreamEpoch> {
-            if (const std::string reason = proto::refusal_reason(reply); !reason.empty()) {
+    co_return co_await change(
+        stream, proto::kScaleMethod, std::move(request), [&](const pb::ScaleResponse& reply) -> Result<StreamEpoch> {
+            if (const std::string reason = reply.refusal_reason(); !reason.empty()) {
                 return Error{ErrorCode::kFailedPrecondition,
                              "stream " + stream.to_string() + " cannot be scaled this way: " + reason};
             }
@@ -450,8 +450,7 @@ Task<Result<bool>> ControllerClient::scale_done(StreamName stream, StreamEpoch e
     pb::ScaleStatusRequest request;
     *request.mutable_streaminfo() = info_of(stream);
     request.set_epoch(epoch.number());
-    MR_CO_TRY(auto reply,
-              co_await ask_about<pb::ScaleStatusResponse>(stream, "checkScale", std::move(request), normally()));
+    MR_CO_TRY(auto reply, co_await ask_about(stream, proto::kCheckScaleMethod, std::move(request), normally()));
     switch (reply.status()) {
         case pb::ScaleStatusResponse::IN_PROGRESS:
             co_return false;
@@ -467,8 +466,7 @@ Task<Result<bool>> ControllerClient::scale_done(StreamName stream, StreamEpoch e
 
 Task<Result<std::vector<SegmentRange>>> ControllerClient::current_segments(StreamName stream,
                                                                            CallTimeouts call_timeouts) {
-    MR_CO_TRY(auto reply,
-              co_await ask_about<pb::SegmentRanges>(stream, "getCurrentSegments", info_of(stream), call_timeouts));
+    MR_CO_TRY(auto reply, co_await ask_about(stream, proto::kGetCurrentSegmentsMethod, info_of(stream), call_timeouts));
     co_return tiling(reply, controllers_.answered_last(), stream);
 }
 
@@ -476,7 +474,7 @@ Task<Result<std::vector<SegmentRange>>> ControllerClient::epoch_segments(StreamN
     pb::GetEpochSegmentsRequest request;
     *request.mutable_streaminfo() = info_of(stream);
     request.set_epoch(epoch.number());
-    auto reply = co_await ask<pb::SegmentRanges>("getEpochSegments", std::move(request), normally());
+    auto reply = co_await ask(proto::kGetEpochSegmentsMethod, std::move(request), normally());
     if (!reply && reply.error().is(ErrorCode::kNotFound)) {
         co_return Error{ErrorCode::kNotFound, "stream " + stream.to_string() + " does not exist, or has no epoch " +
                                                   to_string(epoch) + ", or was truncated far beyond it"};
@@ -498,8 +496,7 @@ Task<Result<std::map<SegmentId, std::int64_t>>> ControllerClient::get_segments(S
     pb::GetSegmentsRequest request;
     request.set_timestamp(timestamp);
     *request.mutable_streaminfo() = info_of(stream);
-    MR_CO_TRY(auto reply,
-              co_await ask_about<pb::SegmentsAtTime>(stream, "getSegments", std::move(request), normally()));
+    MR_CO_TRY(auto reply, co_await ask_about(stream, proto::kGetSegmentsMethod, std::move(request), normally()));
     std::map<SegmentId, std::int64_t> offsets;
     for (const auto& location : reply.segments()) {
         // Skip waiting segments (negative offset). The reader finds them later as successors.
@@ -515,8 +512,8 @@ Task<Result<std::vector<SegmentId>>> ControllerClient::segments_between(StreamNa
     *request.mutable_streaminfo() = info_of(stream);
     for (const auto& [segment, offset] : from) (*request.mutable_from())[segment.value] = offset;
     for (const auto& [segment, offset] : to) (*request.mutable_to())[segment.value] = offset;
-    MR_CO_TRY(const auto reply, co_await ask_about<pb::StreamCutRangeResponse>(stream, "getSegmentsBetween",
-                                                                               std::move(request), normally()));
+    MR_CO_TRY(const auto reply,
+              co_await ask_about(stream, proto::kGetSegmentsBetweenMethod, std::move(request), normally()));
     std::vector<SegmentId> segments;
     for (const pb::SegmentId& segment : reply.segments()) segments.push_back(SegmentId{segment.segmentid()});
     std::ranges::sort(segments);
@@ -525,8 +522,8 @@ Task<Result<std::vector<SegmentId>>> ControllerClient::segments_between(StreamNa
 
 Task<Result<std::vector<Successor>>> ControllerClient::successors(StreamName stream, SegmentId segment,
                                                                   CallTimeouts call_timeouts) {
-    MR_CO_TRY(auto reply, co_await ask_about<pb::SuccessorResponse>(stream, "getSegmentsImmediatelyFollowing",
-                                                                    id_of(stream, segment), call_timeouts));
+    MR_CO_TRY(auto reply, co_await ask_about(stream, proto::kGetSegmentsImmediatelyFollowingMethod,
+                                             id_of(stream, segment), call_timeouts));
     std::vector<Successor> successors;
     for (const auto& entry : reply.segments()) {
         Successor successor{range_of(entry.segment()), {}};
@@ -546,7 +543,7 @@ Task<Result<std::vector<Successor>>> ControllerClient::successors(StreamName str
 Task<Result<Endpoint>> ControllerClient::segment_endpoint(StreamName stream, SegmentId segment) {
     CallTimeouts call_timeouts = briefly();
     call_timeouts.held = kLocationHeldMax;
-    MR_CO_TRY(auto reply, co_await ask_about<pb::NodeUri>(stream, "getURI", id_of(stream, segment), call_timeouts));
+    MR_CO_TRY(auto reply, co_await ask_about(stream, proto::kGetUriMethod, id_of(stream, segment), call_timeouts));
     if (reply.endpoint().empty() || reply.port() <= 0 || reply.port() > 65535) {
         co_return Error{ErrorCode::kUnavailable, "controller " + controllers_.answered_last() +
                                                      " knows no segment store for " + segment_name(stream, segment)};

@@ -117,7 +117,7 @@ public:
     Task<Result<std::string>> call(std::string method, std::string body);
 
     Controllers& controllers() { return controllers_; }
-    // For proto::set_create_id().
+    // For a request's create_id.
     std::uint64_t new_create_id() { return runtime_.random.next(); }
 
     Task<void> close() { return controllers_.close(); }
@@ -125,16 +125,19 @@ public:
 private:
     // The protocol's getSegments; a `timestamp` of 0 asks for the head.
     Task<Result<std::map<SegmentId, std::int64_t>>> get_segments(StreamName stream, std::int64_t timestamp);
-    // Makes the call and parses the reply as the protobuf message `Reply`.
-    template <class Reply, class Ask>
-    Task<Result<Reply>> ask(std::string_view name, Ask request, CallTimeouts call_timeouts);
+    // `call` is a constant of proto/controller/methods.h.
+    template <class Call>
+    Task<Result<typename Call::Reply>> ask(const Call& call, typename Call::Request request,
+                                           CallTimeouts call_timeouts);
     // Makes a mutating call, on the stream `about` if set, and lets `judge` interpret the reply. If the call is refused
     // but an earlier attempt may have succeeded, the error says so.
-    template <class Reply, class Ask, class Judge>
-    Task<std::invoke_result_t<Judge, const Reply&>> change(std::optional<StreamName> about, std::string_view name,
-                                                           Ask request, Judge judge);
-    template <class Reply, class Ask>
-    Task<Result<Reply>> ask_about(StreamName stream, std::string_view name, Ask request, CallTimeouts call_timeouts);
+    template <class Call, class Judge>
+    Task<std::invoke_result_t<Judge, const typename Call::Reply&>> change(std::optional<StreamName> about,
+                                                                          const Call& call,
+                                                                          typename Call::Request request, Judge judge);
+    template <class Call>
+    Task<Result<typename Call::Reply>> ask_about(StreamName stream, const Call& call, typename Call::Request request,
+                                                 CallTimeouts call_timeouts);
 
     Runtime runtime_;
     Controllers controllers_;

@@ -8,9 +8,8 @@
 #include "client/table/calls.h"
 #include "common/sim/world.h"
 #include "proto/controller/controller.pb.h"
-#include "proto/controller/identities.h"
 #include "proto/controller/methods.h"
-#include "proto/controller/refusal_reason.h"
+#include "proto/controller/ticket.h"
 
 namespace millrace::client {
 namespace {
@@ -252,8 +251,7 @@ TEST_F(ControllerClientTest, RepeatsAChangeOnTheConfigurationThatCameFirst) {
         if (method_called.ends_with("getStreamConfiguration")) return stored.SerializeAsString();
         pb::StreamConfig request;
         pb::StreamConfig expected;
-        EXPECT_TRUE(request.ParseFromString(body) &&
-                    expected.ParseFromString(proto::added_text(request, proto::kExpectedConfigField)));
+        EXPECT_TRUE(request.ParseFromString(body) && expected.ParseFromString(request.expected_config()));
         expected_minimums.push_back(expected.scalingpolicy().minnumsegments());
         const bool loses = expected_minimums.size() == 1;
         if (loses) stored.mutable_scalingpolicy()->set_minnumsegments(5);

@@ -13,8 +13,8 @@
 #include "common/base/error_reasons.h"
 #include "common/base/transient.h"
 #include "proto/controller/controller.pb.h"
-#include "proto/controller/identities.h"
 #include "proto/controller/methods.h"
+#include "proto/controller/ticket.h"
 
 namespace millrace::client {
 
@@ -117,7 +117,9 @@ Controllers::MemberPtr Controllers::first_except(const std::vector<MemberPtr>& t
 }
 
 Task<Result<Controllers::Answer>> Controllers::call(std::string method, std::string body, CallTimeouts call_timeouts) {
-    if (!proto::needs_ticket(method)) return repeat(std::move(method), std::move(body), call_timeouts);
+    const proto::ControllerMethod* const row = proto::find_method(method);
+    if (row == nullptr || row->identity != proto::Identity::kTicket)
+        return repeat(std::move(method), std::move(body), call_timeouts);
     return call_once({std::move(method), std::move(body)}, {std::string{proto::kTicketMethod}, ""}, call_timeouts);
 }
 
@@ -132,7 +134,7 @@ Task<Result<Controllers::Answer>> Controllers::call_once(Request change, Request
             co_return std::move(ticket).error().not_applied();
         Result<Answer> answer =
             co_await repeat(change.method, change.body + (ticket ? ticket->body : ""), call_timeouts);
-        const std::optional<Fate> earlier = answer ? std::nullopt : proto::fate_of_ticket(answer.error());
+        const std::optional<Fate> earlier = answer || !ticket ? std::nullopt : proto::fate_of_ticket(answer.error());
         if (!earlier) co_return answer;
         if (*earlier == Fate::kUnknown && answer.error().fate() == Fate::kUnknown) {
             co_return Error{ErrorCode::kUnavailable,

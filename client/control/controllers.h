@@ -46,7 +46,7 @@ public:
     Controllers(Runtime runtime, std::unique_ptr<rpc::Channel> channel, Endpoint address);
 
     // `method` is the full path. An error's fate covers all attempts; kUnavailable names all addresses tried.
-    // A call of proto::kCallsWithTicket takes effect at most once.
+    // A call whose row asks for a ticket takes effect at most once.
     Task<Result<Answer>> call(std::string method, std::string body, CallTimeouts call_timeouts);
     // Makes a change take effect at most once. The reply to `for_ticket` is the ticket, or empty.
     struct Request {

@@ -7,6 +7,7 @@
 #include "common/base/error_reasons.h"
 #include "proto/controller/controller.pb.h"
 #include "proto/controller/ticket.h"
+#include "proto/records/overview.pb.h"
 
 namespace millrace::client::group {
 
@@ -89,7 +90,7 @@ Error no_such_group(const GroupName& group) { return does_not_exist(Missing::Kin
 Task<Result<Config>> create_group(ControllerClient& controller, GroupName group, Config config) {
     using Reply = api::CreateReaderGroupResponse;
     Reply reply;
-    MR_CO_TRY_VOID(co_await call_into(controller, "createReaderGroup", controller.for_workflow(),
+    MR_CO_TRY_VOID(co_await call_into(controller, proto::kCreateReaderGroupMethod, controller.for_workflow(),
                                       to_message(group, config), reply));
     if (reply.status() == Reply::SUCCESS) co_return from_message(reply.config());
     if (reply.status() != Reply::SCOPE_NOT_FOUND) co_return failed_to("create", group);
@@ -99,15 +100,15 @@ Task<Result<Config>> create_group(ControllerClient& controller, GroupName group,
 Task<Result<Config>> fetch_config(ControllerClient& controller, GroupName group) {
     using Reply = api::ReaderGroupConfigResponse;
     Reply reply;
-    MR_CO_TRY_VOID(
-        co_await call_into(controller, "getReaderGroupConfig", controller.normally(), group_info(group, {}), reply));
+    MR_CO_TRY_VOID(co_await call_into(controller, proto::kGetReaderGroupConfigMethod, controller.normally(),
+                                      group_info(group, {}), reply));
     if (reply.status() == Reply::SUCCESS) co_return from_message(reply.config());
     co_return reply.status() == Reply::RG_NOT_FOUND ? no_such_group(group) : failed_to("look up", group);
 }
 
 Task<Result<std::uint64_t>> take_ticket(ControllerClient& controller) {
-    const Result<std::string> reply = co_await controller.call(std::string{proto::kTicketMethod}, "");
-    if (reply) co_return proto::ticket_in(*reply);
+    const auto reply = co_await ask(controller, proto::kTicketMethod, {});
+    if (reply) co_return reply->ticket();
     if (reply.error().is(ErrorCode::kUnsupported) || reply.error().is(ErrorCode::kInvalidArgument)) co_return 0;
     co_return Error{reply.error()}.not_applied();
 }
@@ -115,10 +116,10 @@ Task<Result<std::uint64_t>> take_ticket(ControllerClient& controller) {
 Task<Result<bool>> update_config(ControllerClient& controller, GroupName group, Config config, std::uint64_t ticket) {
     using Reply = api::UpdateReaderGroupResponse;
     auto request = to_message(group, config);
-    if (ticket != 0) proto::set_ticket(request, ticket);
+    request.set_ticket(ticket);
     Reply reply;
     const Result<Fate> called =
-        co_await call_into(controller, "updateReaderGroup", controller.for_workflow(), request, reply);
+        co_await call_into(controller, proto::kUpdateReaderGroupMethod, controller.for_workflow(), request, reply);
     if (!called && proto::fate_of_ticket(called.error())) {
         co_return Error{ErrorCode::kFailedPrecondition,
                         "a reader with a bookmark has joined group " + group.to_string() +
@@ -135,8 +136,8 @@ Task<Result<bool>> update_config(ControllerClient& controller, GroupName group, 
 Task<Result<void>> delete_group(ControllerClient& controller, GroupName group, Config config) {
     using Reply = api::DeleteReaderGroupStatus;
     Reply reply;
-    MR_CO_TRY(const Fate earlier, co_await call_into(controller, "deleteReaderGroup", controller.for_workflow(),
-                                                     group_info(group, config), reply));
+    MR_CO_TRY(const Fate earlier, co_await call_into(controller, proto::kDeleteReaderGroupMethod,
+                                                     controller.for_workflow(), group_info(group, config), reply));
     const bool missing = reply.status() == Reply::RG_NOT_FOUND;
     if (reply.status() == Reply::SUCCESS || (missing && earlier == Fate::kUnknown)) co_return ok();
     co_return missing ? no_such_group(group) : failed_to("delete", group);
@@ -153,7 +154,8 @@ Task<Result<void>> update_subscriber(ControllerClient& controller, GroupName gro
     CallTimeouts call_timeouts = controller.normally();
     call_timeouts.changes = true;
     Reply reply;
-    MR_CO_TRY_VOID(co_await call_into(controller, "updateSubscriberStreamCut", call_timeouts, request, reply));
+    MR_CO_TRY_VOID(
+        co_await call_into(controller, proto::kUpdateSubscriberStreamCutMethod, call_timeouts, request, reply));
     const std::string what = "reader group " + group.to_string() + " cannot release events of " + stream.to_string();
     switch (reply.status()) {
         case Reply::SUCCESS:

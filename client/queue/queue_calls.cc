@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "client/bridge/home_object.h"
+#include "client/control/call_into.h"
 #include "client/queue/verdicts.h"
 #include "client/reader/run_cutter.h"
 #include "common/wire/records.h"
@@ -37,16 +38,15 @@ Task<Result<QueueReply>> call_queue(ClientCore& client, const GroupName& group, 
     MR_CO_TRY_VOID(check_user_name("scope", group.scope));
     request.set_scope(group.scope);
     request.set_group(group.group);
-    const auto answer = co_await client.controller.controllers().call(
-        std::string{proto::kKafkaQueuesMethod}, request.SerializeAsString(),
-        timeouts.value_or(CallTimeouts{client.timeouts.connect, kQueueReplyLimit}));
-    if (is_repeated != nullptr) *is_repeated = (answer ? answer->before : answer.error().fate()) == Fate::kUnknown;
+    QueueReply reply;
+    const Result<Fate> answer =
+        co_await call_into(client.controller, proto::kKafkaQueuesMethod,
+                           timeouts.value_or(CallTimeouts{client.timeouts.connect, kQueueReplyLimit}), request, reply);
+    if (is_repeated != nullptr) *is_repeated = (answer ? *answer : answer.error().fate()) == Fate::kUnknown;
     if (!answer && answer.error().is(ErrorCode::kUnsupported))
         co_return Error{ErrorCode::kNotFound,
                         "the server runs no share groups; upgrade it, and start it with 'millrace node'"};
     if (!answer) co_return answer.error();
-    QueueReply reply;
-    if (!reply.ParseFromString(answer->body)) co_return malformed_queue_reply();
     co_return reply;
 }
 

@@ -6,6 +6,7 @@
 
 #include "client/streams/saved_position.h"
 #include "client/streams/segment_questions.h"
+#include "common/base/error_reasons.h"
 #include "common/runtime/rare.h"
 #include "common/wire/deletion_note.h"
 
@@ -196,10 +197,13 @@ Task<Result<SegmentFetcher::Fetched>> SegmentFetcher::take_reply(wire::Message r
         offset_ = asks_again ? position() : gap->start_offset;
         cutter_.reset();
         if (asks_again) co_return Fetched{};
-        const char* const cause = gap->server_stack_trace == wire::kLossNote ? wire::kLossNote : "truncated away";
-        co_return Fetched{.truncated = Error{ErrorCode::kTruncated,
-                                             where + ": " + cause + " up to offset " + std::to_string(offset_)},
-                          .deletion_note = gap->server_stack_trace};
+        const bool is_loss = gap->server_stack_trace == wire::kLossNote;
+        const char* const cause = is_loss ? wire::kLossNote : "truncated away";
+        co_return Fetched{
+            .truncated =
+                Error{ErrorCode::kTruncated, where + ": " + cause + " up to offset " + std::to_string(offset_)}.because(
+                    is_loss ? ErrorReason::kAcceptedLoss : ErrorReason::kNone),
+            .deletion_note = gap->server_stack_trace};
     }
     if (const auto* unsupported = std::get_if<wire::OperationUnsupported>(&reply)) {
         co_return Error{ErrorCode::kUnsupported,

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/schemas/schema_calls.h"
 
+#include "client/control/call_into.h"
 #include "common/base/binary.h"
 #include "common/base/varint.h"
 #include "proto/records/schemas.pb.h"
@@ -62,7 +63,7 @@ public:
         request.set_subject(subject);
         request.mutable_schema()->set_format(static_cast<std::uint32_t>(format));
         request.mutable_schema()->set_text(text);
-        MR_TRY(const RegisteredSchema added, call("changeSchemas", scope, std::move(request)));
+        MR_TRY(const RegisteredSchema added, call(scope, std::move(request)));
         return RegisteredSchema{added.id, format, text};
     }
 
@@ -71,14 +72,14 @@ public:
         request.set_action(Request::GET_VERSION);
         request.set_subject(subject);
         request.set_number(-1);
-        return call("readSchemas", scope, std::move(request));
+        return call(scope, std::move(request));
     }
 
     Result<RegisteredSchema> find(const std::string& scope, std::uint32_t id) override {
         Request request;
         request.set_action(Request::GET_SCHEMA);
         request.set_id(id);
-        return call("findSchemas", scope, std::move(request));
+        return call(scope, std::move(request));
     }
 
 private:
@@ -92,14 +93,10 @@ private:
                 reasons};
     }
 
-    Result<RegisteredSchema> call(const std::string& method, const std::string& scope, Request request) {
+    Result<RegisteredSchema> call(const std::string& scope, Request request) {
         request.set_scope(scope);
-        const auto send = [&] {
-            return client_.controller.call("/millrace.Cluster/" + method, request.SerializeAsString());
-        };
-        MR_TRY(const std::string body, block_on<std::string>(client_.home, send));
-        records::SchemaReply reply;
-        if (!reply.ParseFromString(body)) return Error{ErrorCode::kBadRequest, "the registry's reply is malformed"};
+        const auto send = [&] { return ask(client_.controller, proto::call_for(request), request); };
+        MR_TRY(const records::SchemaReply reply, block_on<records::SchemaReply>(client_.home, send));
         if (reply.refusal() != 0) return refusal_in(reply);
         return RegisteredSchema{reply.versions().empty() ? request.id() : reply.versions(0).id(),
                                 static_cast<SchemaFormat>(reply.schema().format()), reply.schema().text()};

@@ -6,8 +6,6 @@
 #include "client/control/call_into.h"
 #include "common/base/error_reasons.h"
 #include "proto/controller/controller.pb.h"
-#include "proto/controller/histories.h"
-#include "proto/controller/refusal_reason.h"
 
 namespace millrace::client {
 
@@ -30,15 +28,15 @@ Task<Result<records::Histories>> fetch_histories(ControllerClient& controller, S
     request.set_scope(stream.scope);
     request.set_stream(stream.stream);
     request.set_accessoperation(api::StreamInfo::NONE);
-    request.GetReflection()->MutableUnknownFields(&request)->AddLengthDelimited(proto::kHistoriesField, "");
+    request.set_histories("");
     api::StreamConfig reply;
-    const Result<Fate> called = co_await call_into(controller, "getStreamConfiguration",
+    const Result<Fate> called = co_await call_into(controller, proto::kGetStreamConfigurationMethod,
                                                    timeouts.value_or(controller.normally()), request, reply);
     if (!called && called.error().is(ErrorCode::kNotFound))
         co_return does_not_exist(Missing::Kind::kStream, stream.to_string());
     if (!called) co_return called.error();
     records::Histories histories;
-    if (histories.ParseFromString(proto::added_text(reply, proto::kHistoriesField))) co_return histories;
+    if (histories.ParseFromString(reply.histories())) co_return histories;
     co_return Error{ErrorCode::kBadRequest, "the controller's histories of " + stream.to_string() + " are malformed"};
 }
 

@@ -12,7 +12,6 @@
 #include "common/model/segment_words.h"
 #include "common/runtime/at_once.h"
 #include "proto/controller/controller.pb.h"
-#include "proto/controller/segment_facts.h"
 
 namespace millrace::client {
 
@@ -110,12 +109,12 @@ Task<Result<bool>> ended_at(ClientCore& client, StreamName stream, SegmentId seg
     request.mutable_streaminfo()->set_scope(stream.scope);
     request.mutable_streaminfo()->set_stream(stream.stream);
     request.set_segmentid(segment.value);
-    proto::add_decimal(request, proto::kSegmentEndField);
+    request.set_segment_end("0");
     api::SuccessorResponse reply;
     ControllerClient& controller = client.controller;
-    MR_CO_TRY_VOID(
-        co_await call_into(controller, "getSegmentsImmediatelyFollowing", controller.normally(), request, reply));
-    co_return proto::added_decimal(reply, proto::kSegmentEndField) == offset;
+    MR_CO_TRY_VOID(co_await call_into(controller, proto::kGetSegmentsImmediatelyFollowingMethod, controller.normally(),
+                                      request, reply));
+    co_return reply.segment_end() == std::to_string(offset);
 }
 
 Result<void> check_end(std::string_view what, const wire::StreamSegmentInfo& info, std::int64_t offset) {

@@ -4,10 +4,10 @@
 #include <algorithm>
 #include <utility>
 
+#include "client/control/call_into.h"
 #include "client/streams/stream_admin.h"
 #include "common/base/error_reasons.h"
 #include "common/model/topic_settings.h"
-#include "proto/controller/topic_calls.h"
 #include "proto/records/topic_calls.pb.h"
 
 namespace millrace::client {
@@ -35,22 +35,17 @@ Result<void> add_setting(records::TopicRequest& request, const std::string& name
     return ok();
 }
 
-Task<Result<records::Topic>> call_for_topic(ControllerClient& controller, std::string_view method,
+Task<Result<records::Topic>> call_for_topic(ControllerClient& controller, const proto::TopicCall& method,
                                             records::TopicRequest request, CallTimeouts timeouts) {
-    const auto answer =
-        co_await controller.controllers().call(std::string{method}, request.SerializeAsString(), timeouts);
-    if (answer) {
-        records::Topic topic;
-        if (topic.ParseFromString(answer->body)) co_return topic;
-        co_return Error{ErrorCode::kBadRequest, "the controller's description of a topic is malformed", Fate::kUnknown};
-    }
+    Result<records::Topic> answer = co_await ask(controller, method, request, timeouts);
+    if (answer) co_return answer;
     const Error& error = answer.error();
     // Only a call within the server keeps this code.
     if (error.is(ErrorCode::kInUse)) co_return Error{ErrorCode::kFailedPrecondition, error.detail()};
     if (error.is(ErrorCode::kUnsupported))
         co_return Error{error.code(), "the controller has no topics: it is an older Millrace, or another program"};
     if (!error.is(ErrorCode::kNotFound)) co_return error;
-    if (method == proto::kCreateTopicMethod) co_return does_not_exist(Missing::Kind::kScope, request.scope());
+    if (&method == &proto::kCreateTopicMethod) co_return does_not_exist(Missing::Kind::kScope, request.scope());
     co_return does_not_exist(Missing::Kind::kStream, request.scope() + "/" + request.topic());
 }
 

@@ -6,8 +6,6 @@
 #include "client/control/call_into.h"
 #include "common/base/error_reasons.h"
 #include "proto/controller/controller.pb.h"
-#include "proto/controller/create_id.h"
-#include "proto/controller/table_group.h"
 
 namespace millrace::client::table {
 
@@ -41,9 +39,10 @@ Task<Result<bool>> create_table(ControllerClient& controller, TableName name, Ta
     request.set_partitioncount(config.partitions);
     request.set_primarykeylength(config.primary_key_bytes);
     request.set_secondarykeylength(config.secondary_key_bytes);
-    proto::set_create_id(request, controller.new_create_id());
+    request.set_create_id(controller.new_create_id());
     Reply reply;
-    MR_CO_TRY_VOID(co_await call_into(controller, "createKeyValueTable", controller.for_workflow(), request, reply));
+    MR_CO_TRY_VOID(
+        co_await call_into(controller, proto::kCreateKeyValueTableMethod, controller.for_workflow(), request, reply));
     if (reply.status() == Reply::SUCCESS) co_return true;
     if (reply.status() == Reply::TABLE_EXISTS) co_return false;
     if (reply.status() == Reply::SCOPE_NOT_FOUND) co_return does_not_exist(Missing::Kind::kScope, name.scope);
@@ -56,18 +55,18 @@ Task<Result<Layout>> fetch_layout(ControllerClient& controller, TableName name) 
     // Segments come first. If the table is replaced between the two calls, requests then fail with kNotFound, instead
     // of reaching the new table with the old key lengths.
     api::SegmentRanges ranges;
-    const auto found =
-        co_await call_into(controller, "getCurrentSegmentsKeyValueTable", controller.normally(), request, ranges);
+    const auto found = co_await call_into(controller, proto::kGetCurrentSegmentsKeyValueTableMethod,
+                                          controller.normally(), request, ranges);
     if (!found) co_return found.error().is(ErrorCode::kNotFound) ? no_such_table(name) : found.error();
     Reply reply;
-    MR_CO_TRY_VOID(
-        co_await call_into(controller, "getKeyValueTableConfiguration", controller.normally(), request, reply));
+    MR_CO_TRY_VOID(co_await call_into(controller, proto::kGetKeyValueTableConfigurationMethod, controller.normally(),
+                                      request, reply));
     if (reply.status() == Reply::TABLE_NOT_FOUND) co_return no_such_table(name);
 
     Layout layout{name,
                   {ranges.segmentranges_size(), reply.config().primarykeylength(), reply.config().secondarykeylength()},
                   {},
-                  proto::table_group(reply)};
+                  reply.has_group() ? std::optional{reply.group()} : std::nullopt};
     bool valid = reply.status() == Reply::SUCCESS && layout.config.check().ok();
     double end = 0.0;
     for (const api::SegmentRange& range : ranges.segmentranges()) {
@@ -87,8 +86,8 @@ Task<Result<std::vector<std::string>>> list_tables(ControllerClient& controller,
     std::vector<std::string> names;
     for (;;) {
         Reply reply;
-        MR_CO_TRY_VOID(
-            co_await call_into(controller, "listKeyValueTablesInScope", controller.normally(), request, reply));
+        MR_CO_TRY_VOID(co_await call_into(controller, proto::kListKeyValueTablesInScopeMethod, controller.normally(),
+                                          request, reply));
         if (reply.status() == Reply::SCOPE_NOT_FOUND) co_return does_not_exist(Missing::Kind::kScope, scope);
         if (reply.status() != Reply::SUCCESS) co_return controller_failed("list the tables of scope " + scope);
         for (const api::KeyValueTableInfo& info : reply.kvtables()) names.push_back(info.kvtname());
@@ -103,8 +102,8 @@ Task<Result<void>> delete_table(ControllerClient& controller, TableName name) {
     using Reply = api::DeleteKVTableStatus;
     MR_CO_TRY(const auto request, request_about<api::KeyValueTableInfo>(name));
     Reply reply;
-    MR_CO_TRY(const Fate earlier,
-              co_await call_into(controller, "deleteKeyValueTable", controller.for_workflow(), request, reply));
+    MR_CO_TRY(const Fate earlier, co_await call_into(controller, proto::kDeleteKeyValueTableMethod,
+                                                     controller.for_workflow(), request, reply));
     if (reply.status() == Reply::SUCCESS) co_return ok();
     if (reply.status() != Reply::TABLE_NOT_FOUND) co_return controller_failed("delete table " + name.to_string());
     co_return earlier == Fate::kUnknown ? ok() : no_such_table(name);
@@ -115,7 +114,8 @@ Task<Result<void>> delete_scope_recursive(ControllerClient& controller, std::str
     api::ScopeInfo request;
     request.set_scope(scope);
     api::DeleteScopeStatus reply;
-    MR_CO_TRY_VOID(co_await call_into(controller, "deleteScopeRecursive", controller.for_workflow(), request, reply));
+    MR_CO_TRY_VOID(
+        co_await call_into(controller, proto::kDeleteScopeRecursiveMethod, controller.for_workflow(), request, reply));
     co_return reply.status() == api::DeleteScopeStatus::SUCCESS ? ok() : controller_failed("delete scope " + scope);
 }
 

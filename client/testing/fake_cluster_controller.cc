@@ -8,7 +8,6 @@
 #include "common/base/base64.h"
 #include "proto/controller/controller.pb.h"
 #include "proto/controller/methods.h"
-#include "proto/controller/refusal_reason.h"
 
 namespace millrace::client::testing {
 
@@ -134,8 +133,8 @@ Result<std::string> FakeCluster::answer(std::string method, std::string body) {
     if (is("getStreamConfiguration")) {
         ++config_calls;
         pb::StreamConfig reply;
-        if (!topic.empty()) proto::set_topic_name(reply, topic);
-        if (!coming_topic.empty()) proto::set_coming_topic_name(reply, coming_topic);
+        reply.set_topic_name(topic);
+        reply.set_coming_topic_name(coming_topic);
         reply.mutable_scalingpolicy()->set_minnumsegments(1);
         return reply.SerializeAsString();
     }

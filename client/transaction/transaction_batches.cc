@@ -3,6 +3,7 @@
 
 #include <utility>
 
+#include "client/control/call_into.h"
 #include "proto/records/transaction_calls.pb.h"
 
 namespace millrace::client {
@@ -65,11 +66,7 @@ Task<Result<std::vector<TransactionBatches::Begun>>> TransactionBatches::begin_a
     request.set_lease_ms(lease_.count());
     request.set_count(static_cast<std::uint32_t>(count));
     if (known.parents) request.set_known(static_cast<std::uint64_t>(known.id.high));
-    MR_CO_TRY(const Controllers::Answer answer,
-              co_await controller_.controllers().call("/millrace.Cluster/beginTransactions",
-                                                      request.SerializeAsString(), once()));
-    records::BeginTransactionsReply reply;
-    if (!reply.ParseFromString(answer.body)) co_return malformed_batch_reply();
+    MR_CO_TRY(const auto reply, co_await ask(controller_, proto::kBeginTransactionsMethod, request, once()));
     if (!request.has_known() || reply.high() != request.known()) {
         std::vector<SegmentRange> parents;
         for (const auto& one : reply.parents()) parents.push_back({SegmentId{one.segment()}, {one.low(), one.high()}});
@@ -92,13 +89,11 @@ Task<Result<std::vector<TransactionBatches::Verdict>>> TransactionBatches::commi
         request.add_high(static_cast<std::uint64_t>(id.high));
         request.add_low(static_cast<std::uint64_t>(id.low));
     }
-    MR_CO_TRY(const Controllers::Answer answer,
-              co_await controller_.controllers().call("/millrace.Cluster/commitTransactions",
-                                                      request.SerializeAsString(), controller_.normally()));
     records::Verdicts reply;
-    if (!reply.ParseFromString(answer.body)) co_return malformed_batch_reply();
+    MR_CO_TRY(const Fate before, co_await call_into(controller_, proto::kCommitTransactionsMethod,
+                                                    controller_.normally(), request, reply));
     std::vector<Verdict> verdicts;
-    for (const bool accepted : reply.accepted()) verdicts.push_back({accepted, answer.before});
+    for (const bool accepted : reply.accepted()) verdicts.push_back({accepted, before});
     co_return verdicts;
 }
 

@@ -22,11 +22,13 @@ Request transaction_request(const StreamName& stream, TransactionId id = {}) {
     return request;
 }
 
-Task<Result<void>> decide_transaction(ControllerClient& controller, std::string method, pb::TxnRequest request) {
+Task<Result<void>> decide_transaction(ControllerClient& controller,
+                                      const proto::Call<pb::TxnRequest, pb::TxnStatus>& method,
+                                      pb::TxnRequest request) {
     pb::TxnStatus reply;
     MR_CO_TRY(const Fate earlier, co_await call_into(controller, method, controller.normally(), request, reply));
     if (reply.status() == pb::TxnStatus::SUCCESS) co_return ok();
-    co_return Error{ErrorCode::kFailedPrecondition, "the controller refused " + method, earlier};
+    co_return Error{ErrorCode::kFailedPrecondition, "the controller refused " + std::string{method.name}, earlier};
 }
 
 }  // namespace
@@ -41,7 +43,7 @@ Task<Result<TransactionCalls::Created>> TransactionCalls::create(std::chrono::mi
     auto request = transaction_request<pb::CreateTxnRequest>(stream_);
     request.set_lease(lease.count());
     pb::CreateTxnResponse reply;
-    MR_CO_TRY_VOID(co_await call_into(controller_, "createTransaction", call_timeouts, request, reply));
+    MR_CO_TRY_VOID(co_await call_into(controller_, proto::kCreateTransactionMethod, call_timeouts, request, reply));
     Created created{{reply.txnid().highbits(), reply.txnid().lowbits()}, {}};
     for (const pb::SegmentRange& parent : reply.activesegments()) {
         created.parents.push_back({SegmentId{parent.segmentid().segmentid()}, {parent.minkey(), parent.maxkey()}});
@@ -57,18 +59,20 @@ Task<Result<void>> TransactionCalls::commit(TransactionId id, std::string writer
     auto request = transaction_request<pb::TxnRequest>(stream_, id);
     if (time) request.set_writerid(std::move(writer));
     request.set_timestamp(time.value_or(INT64_MIN));
-    return decide_transaction(controller_, "commitTransaction", request);
+    return decide_transaction(controller_, proto::kCommitTransactionMethod, request);
 }
 
 Task<Result<void>> TransactionCalls::abort(TransactionId id) {
-    return decide_transaction(controller_, "abortTransaction", transaction_request<pb::TxnRequest>(stream_, id));
+    return decide_transaction(controller_, proto::kAbortTransactionMethod,
+                              transaction_request<pb::TxnRequest>(stream_, id));
 }
 
 Task<Result<TransactionStatus>> TransactionCalls::ping(TransactionId id, std::chrono::milliseconds lease) {
     auto request = transaction_request<pb::PingTxnRequest>(stream_, id);
     request.set_lease(lease.count());
     pb::PingTxnStatus reply;
-    MR_CO_TRY_VOID(co_await call_into(controller_, "pingTransaction", controller_.briefly(), request, reply));
+    MR_CO_TRY_VOID(
+        co_await call_into(controller_, proto::kPingTransactionMethod, controller_.briefly(), request, reply));
     switch (reply.status()) {
         case pb::PingTxnStatus::OK:
         case pb::PingTxnStatus::MAX_EXECUTION_TIME_EXCEEDED:  // cannot be renewed, but is still open
@@ -90,7 +94,8 @@ Task<Result<TransactionStatus>> TransactionCalls::ping(TransactionId id, std::ch
 Task<Result<TransactionStatus>> TransactionCalls::status(TransactionId id) {
     const auto request = transaction_request<pb::TxnRequest>(stream_, id);
     pb::TxnState reply;
-    MR_CO_TRY_VOID(co_await call_into(controller_, "checkTransactionState", controller_.normally(), request, reply));
+    MR_CO_TRY_VOID(
+        co_await call_into(controller_, proto::kCheckTransactionStateMethod, controller_.normally(), request, reply));
     switch (reply.state()) {
         case pb::TxnState::OPEN:
             co_return TransactionStatus::kOpen;

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/error_reasons.h"
 #include "common/transport/requests.h"
 
 namespace millrace::client {
@@ -28,8 +29,9 @@ Error upload_refusal(const wire::Message& reply) {
     }
     if (const auto* refused = std::get_if<wire::ErrorMessage>(&reply)) {
         if (auto limit = limit_refusal(refused->message)) return std::move(*limit);
-        return {refused->error_code == 0 ? ErrorCode::kInvalidArgument : ErrorCode::kUnavailable,
-                "the segment store refused a large event: " + refused->message};
+        return Error{refused->error_code == 0 ? ErrorCode::kInvalidArgument : ErrorCode::kUnavailable,
+                     "the segment store refused a large event: " + refused->message}
+            .because(refused->message.contains(kTopicIsCompacted) ? ErrorReason::kNeedsKey : ErrorReason::kNone);
     }
     // Includes a failed condition: an earlier merge arrived late, and the next attempt sees it in the counter.
     return {ErrorCode::kUnavailable,

@@ -9,6 +9,7 @@
 
 #include "client/writer/record_frames.h"
 #include "client/writer/writer_core.h"
+#include "common/base/error_reasons.h"
 #include "common/runtime/mutant.h"
 #include "common/wire/event.h"
 
@@ -286,8 +287,10 @@ std::optional<SegmentWriter::Ending> SegmentWriter::handle(const wire::Message& 
         if (auto limit = limit_refusal(refused->message)) return Ending{End::kFatal, std::move(*limit)};
         // Code 0 is an illegal argument, such as bytes that a topic does not take. A retry would send them again.
         if (refused->error_code == 0)
-            return Ending{End::kFatal,
-                          Error{ErrorCode::kInvalidArgument, "the segment store refused: " + refused->message}};
+            return Ending{
+                End::kFatal,
+                Error{ErrorCode::kInvalidArgument, "the segment store refused: " + refused->message}.because(
+                    refused->message.contains(kTopicIsCompacted) ? ErrorReason::kNeedsKey : ErrorReason::kNone)};
         return broken("reports: " + refused->message);
     }
     if (const auto* refused = std::get_if<wire::OperationUnsupported>(&message)) {

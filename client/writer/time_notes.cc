@@ -4,8 +4,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "client/control/call_into.h"
 #include "proto/controller/controller.pb.h"
-#include "proto/controller/methods.h"
 #include "proto/controller/ticket.h"
 
 namespace millrace::client {
@@ -20,22 +20,21 @@ void name_noted_stream(const StreamName& stream, pb::StreamInfo& info) {
 }
 
 // Only a note that adds its writer needs a real ticket. The oldest one serves the others, and costs no call.
-Task<Result<std::string>> send_note(ControllerClient& controller, std::string note) {
-    const std::string method = proto::controller_method("noteTimestampFromWriter");
-    Result<std::string> reply = co_await controller.call(method, note + proto::ticket_reply(1));
+Task<Result<pb::TimestampResponse>> send_note(ControllerClient& controller, pb::TimestampFromWriter note) {
+    constexpr const auto& kCall = proto::kNoteTimestampFromWriterMethod;
+    note.set_ticket(1);
+    auto reply = co_await ask(controller, kCall, note);
     if (reply || !proto::fate_of_ticket(reply.error())) co_return reply;
-    MR_CO_TRY(auto answer, co_await controller.controllers().call_once(
-                               {method, note}, {std::string{proto::kTicketMethod}, ""}, controller.normally()));
-    co_return std::move(answer.body);
+    note.clear_ticket();
+    MR_CO_TRY(auto answer,
+              co_await controller.controllers().call_once({kCall.path(), note.SerializeAsString()},
+                                                          {proto::kTicketMethod.path(), ""}, controller.normally()));
+    co_return proto::parse_reply(kCall, std::move(answer.body));
 }
 
-Result<void> outcome_of_note(const Result<std::string>& body) {
-    if (!body) return body.error();
-    pb::TimestampResponse reply;
-    if (!reply.ParseFromString(*body)) {
-        return Error{ErrorCode::kBadRequest, "the controller's reply is malformed", Fate::kUnknown};
-    }
-    switch (reply.result()) {
+Result<void> outcome_of_note(const Result<pb::TimestampResponse>& reply) {
+    if (!reply) return reply.error();
+    switch (reply->result()) {
         case pb::TimestampResponse::SUCCESS:
             return ok();
         case pb::TimestampResponse::INVALID_TIME:
@@ -71,7 +70,7 @@ Task<Result<void>> TimeNotes::note(std::int64_t time, WriterPosition position) {
         offset = sent = std::max(offset, sent);
         (*request.mutable_position()->mutable_cut())[segment.value] = offset;
     }
-    Result<void> noted = outcome_of_note(co_await send_note(controller_, request.SerializeAsString()));
+    Result<void> noted = outcome_of_note(co_await send_note(controller_, std::move(request)));
     if (!noted) co_return std::move(noted).error().while_doing("noting a time for stream " + stream_.to_string());
     sent_ = std::move(position);
     co_return ok();
@@ -82,7 +81,7 @@ Task<void> TimeNotes::remove_writer() {
     pb::RemoveWriterRequest request;
     request.set_writer(std::exchange(writer_, {}));
     name_noted_stream(stream_, *request.mutable_stream());
-    (void)co_await controller_.call(proto::controller_method("removeWriter"), request.SerializeAsString());
+    (void)co_await ask(controller_, proto::kRemoveWriterMethod, std::move(request));
 }
 
 }  // namespace millrace::client

@@ -12,9 +12,11 @@ namespace millrace::cluster {
 namespace {
 
 // Clients repeat a call that fails with kFailedPrecondition, which is useless here.
-Error not_allowed(std::string why) { return {ErrorCode::kInvalidArgument, std::move(why)}; }
+Error not_allowed(std::string why) {
+    return Error{ErrorCode::kInvalidArgument, std::move(why)}.because(ErrorReason::kNodeState);
+}
 
-std::string node_name(NodeId node) { return kNodeNumbered + std::to_string(node); }
+std::string node_name(NodeId node) { return "node " + std::to_string(node); }
 
 Result<void> need_known(const ClusterState& state, NodeId node) {
     if (state.member(node) != nullptr || state.map.known.contains(node)) return ok();

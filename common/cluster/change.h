@@ -13,9 +13,6 @@
 
 namespace millrace::cluster {
 
-// Millrace's own call on the controller's port. Its reply is the Status after the change.
-inline constexpr std::string_view kChangeMethod = "/millrace.Cluster/change";
-
 struct Change {
     // The numbers are those of records::ClusterChange::Kind, which also describes them.
     enum class Kind : std::uint8_t {

@@ -12,9 +12,6 @@
 
 namespace millrace::cluster {
 
-// Millrace's own call on the controller's port. Its request is empty.
-inline constexpr std::string_view kStatusMethod = "/millrace.Cluster/getStatus";
-
 struct Status {
     struct Node {
         NodeId id = kNoNode;

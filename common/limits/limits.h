@@ -15,9 +15,6 @@
 
 namespace millrace::limits {
 
-// Millrace's own call on the controller's port. Only nodes may make it.
-inline constexpr std::string_view kShareUsageMethod = "/millrace.Cluster/shareUsage";
-
 class StoredBytes;
 class Tenants;
 
@@ -35,7 +32,7 @@ public:
     // this after the permission check, so that strangers cannot spend a scope's budget, and not for calls of nodes.
     // Errors: kNoSpace, if the call would have to wait too long; the detail names the scope and the limit.
     virtual Task<Result<void>> admit_call(std::string scope) = 0;
-    // Answers a call of kShareUsageMethod. Errors: kCorrupt, kUnsupported.
+    // Answers a call of proto::kShareUsageMethod. Errors: kCorrupt, kUnsupported.
     virtual Result<std::string> share_usage(const std::string& request) = 0;
 
     // For the segment store.

@@ -24,7 +24,7 @@ public:
     // halted container must not keep scopes from making room.
     static constexpr std::chrono::seconds kMaxWait{30};
 
-    // Sends a request of kShareUsageMethod to the controller that adds up the cluster's usage.
+    // Sends a request of proto::kShareUsageMethod to the controller that adds up the cluster's usage.
     using Exchange = std::function<Task<Result<std::string>>(std::string request)>;
 
     StoredBytes(const Clock& clock, Tenants& tenants) : clock_{clock}, tenants_{tenants} {}

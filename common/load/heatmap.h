@@ -14,9 +14,6 @@
 
 namespace millrace::cluster {
 
-// Millrace's own call on the controller's port. kNotFound: the stream does not exist.
-inline constexpr std::string_view kHeatmapMethod = "/millrace.Cluster/getHeatmap";
-
 struct HeatmapRequest {
     StreamName stream;
     bool forwarded = false;  // another controller forwarded the request

@@ -17,9 +17,6 @@
 
 namespace millrace::cluster {
 
-// Millrace's own call on the controller's port.
-inline constexpr std::string_view kReportLoadMethod = "/millrace.Cluster/reportLoad";
-
 // Controllers divide the streams among themselves by groups of names.
 inline constexpr std::uint32_t kNameGroups = 1024;
 using NameGroups = std::bitset<kNameGroups>;

@@ -14,9 +14,6 @@
 
 namespace millrace::cluster {
 
-// Millrace's own call on the controller's port. A user gets only the streams that it may read.
-inline constexpr std::string_view kRatesMethod = "/millrace.Cluster/getRates";
-
 struct RatesRequest {
     bool forwarded = false;  // another controller forwarded the request
     std::string stream{};    // SCOPE/STREAM, if only that one is wanted. An older controller reports all

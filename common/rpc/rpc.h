@@ -75,6 +75,13 @@ using Metadata = std::map<std::string, std::string>;
 // kInvalidArgument names the key; kTooLarge beyond kMaxMetadataBytes.
 Result<void> check_metadata(const Metadata& metadata);
 
+// An error's reason and fate travel as numbers in the trailers of its status.
+inline constexpr const char* kReasonKey = "millrace-reason";
+inline constexpr const char* kFateKey = "millrace-fate";
+Metadata trailers_of(const Error& error);
+// `error` says what the status alone proves. Servers of 0.7 and of Pravega send no such trailers.
+Error with_trailers(Error error, const Metadata& trailers);
+
 struct Request {
     std::string method;  // "/package.Service/rpcName"
     std::string body;    // serialized message

@@ -2,6 +2,10 @@
 //
 // Converts between our error codes and gRPC's. Clients decide by the status whether to retry, so a permanent error must
 // not map to a retryable status (docs/protocol/controller.md, "Status codes").
+#include <utility>
+
+#include "common/base/error_reasons.h"
+#include "common/base/text.h"
 #include "common/base/utf8.h"
 #include "common/rpc/rpc.h"
 
@@ -120,6 +124,32 @@ StatusCode status_of(const Error& error) {
     const StatusCode status = to_status(error.code());
     if (error.fate() == Fate::kUnknown && fate_of(status) != Fate::kUnknown) return StatusCode::kInternal;
     return status;
+}
+
+// A handler's default fate is no proof, because it may come from a failed step after a write.
+Metadata trailers_of(const Error& error) {
+    const bool had_no_effect = error.is(ErrorReason::kWrongNode) ? error.fate() == Fate::kNotApplied
+                                                                 : fate_of(status_of(error)) == Fate::kNotApplied;
+    Metadata trailers{{kFateKey, had_no_effect ? "0" : "1"}};
+    if (error.reason() >= kFirstTravellingReason)
+        trailers[kReasonKey] = std::to_string(std::to_underlying(error.reason()));
+    return trailers;
+}
+
+Error with_trailers(Error error, const Metadata& trailers) {
+    ErrorReason reason = error.is(ErrorCode::kCorrupt) ? ErrorReason::kDamagedRecord : ErrorReason::kNone;
+    const auto fate = trailers.find(kFateKey);
+    if (fate == trailers.end()) {
+        // Both refusals of a ticket have this status, and only the doubtful one is safe to assume.
+        if (error.is(ErrorCode::kTruncated)) reason = ErrorReason::kTicketInDoubt;
+        return std::move(error).because(reason);
+    }
+    if (const auto sent = trailers.find(kReasonKey); sent != trailers.end()) {
+        const ErrorReason given{parse_number<std::uint8_t>(sent->second).value_or(0)};
+        if (given >= kFirstTravellingReason) reason = given;
+    }
+    return Error{error.code(), error.detail(), fate->second == "0" ? Fate::kNotApplied : Fate::kUnknown}.because(
+        reason);
 }
 
 std::string status_text(const Error& error) {

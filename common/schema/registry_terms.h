@@ -15,21 +15,11 @@
 
 namespace millrace::schema {
 
-inline constexpr std::string_view kReadMethod = "/millrace.Cluster/readSchemas";
-inline constexpr std::string_view kChangeMethod = "/millrace.Cluster/changeSchemas";
-inline constexpr std::string_view kFindMethod = "/millrace.Cluster/findSchemas";
 inline constexpr std::int32_t kNewestVersion = -1;
 // Programs of feature level 3 cannot parse a longer schema.
 inline constexpr std::size_t kThirdLevelSchemaBytesMax = 128 * 1024;
 
-// `Request` is records::SchemaRequest, and `Reply` records::SchemaReply.
-template <class Request>
-std::string_view method_for(const Request& request) {
-    if (request.action() < Request::REGISTER) return kReadMethod;
-    const bool finds = request.action() >= Request::LIST_SUBJECTS && request.action() <= Request::GET_SCHEMAS;
-    return finds ? kFindMethod : kChangeMethod;
-}
-
+// `Reply` is records::SchemaReply.
 template <class Reply>
 Source source_in(const Reply& reply) {
     Source source{static_cast<Format>(reply.schema().format()), reply.schema().text()};

@@ -4,6 +4,7 @@
 #include <memory>
 #include <utility>
 
+#include "proto/controller/added_fields.h"
 #include "proto/records/copy_calls.pb.h"
 #include "proto/records/schemas.pb.h"
 #include "proto/records/topic_calls.pb.h"
@@ -31,7 +32,7 @@ std::string schema_detail(const std::string& body) {
     request.clear_subject();
     request.clear_schema();
     request.clear_ids();
-    request.DiscardUnknownFields();
+    proto::clear_added_fields(request);
     return request.ShortDebugString();
 }
 
@@ -46,9 +47,9 @@ std::string topic_detail(const std::string& body) {
     request.clear_validate_only();
     request.clear_request();
     request.clear_config();
-    request.DiscardUnknownFields();
+    proto::clear_added_fields(request);
     if (!config || config->ByteSizeLong() == 0) return request.ShortDebugString();
-    config->DiscardUnknownFields();
+    proto::clear_added_fields(*config);
     return request.ShortDebugString() + " " + config->ShortDebugString();
 }
 
@@ -73,7 +74,7 @@ std::string detail_of(const proto::ControllerMethod& row, const std::string& bod
                               row.request == "ScaleRequest" || row.request == "ReaderGroupConfiguration";
     const auto request = has_settings && body.size() <= kDetailedBytesMax ? parsed_as(row.request, body) : nullptr;
     if (!request) return "";
-    request->DiscardUnknownFields();
+    proto::clear_added_fields(*request);
     if (const auto* name = request->GetDescriptor()->FindFieldByName("streamInfo"))
         request->GetReflection()->ClearField(request.get(), name);
     return request->ShortDebugString();
@@ -103,7 +104,7 @@ audit::Entry audit_entry(const proto::ControllerMethod& row, const rpc::Request&
     audit::Entry entry{.user = std::string{user}, .peer = request.peer, .action = std::string{row.name}};
     const Result<Subject> subject = subject_of(row, request.body);
     if (!subject) return entry;
-    if (row.request == "Change") {
+    if (row.request == "ClusterChange") {
         entry.object = "cluster";
         entry.detail = subject->change;
     } else if (!subject->change.empty()) {

@@ -27,7 +27,7 @@ protected:
         position.add_offsets(0);
     }
 
-    bool is_denied(proto::Listed method, const Message& request) {
+    bool is_denied(Listed method, const Message& request) {
         const auto reply = send(method.row, request.SerializeAsString(), basic("ann"));
         return !reply && reply.error().is(ErrorCode::kPermissionDenied);
     }

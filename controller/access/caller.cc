@@ -111,6 +111,7 @@ Result<Allowance> Caller::check(const proto::ControllerMethod& row, const Subjec
         case Resource::kLogin:
             return Allowance{};
         case Resource::kNode:
+        case Resource::kByHandler:
             break;
         case Resource::kRoot:
             // The registry creates its scope at every start.

@@ -8,7 +8,6 @@
 #include "controller/access/audited.h"
 #include "controller/access/lookups.h"
 #include "controller/access/schema_calls.h"
-#include "proto/controller/group_owner.h"
 #include "proto/records/bookmarks.pb.h"
 
 namespace millrace::controller::access {
@@ -36,10 +35,9 @@ std::string token_field(const proto::ControllerMethod& row, std::string token) {
 // Tells the handlers that record an owner who is calling. A user's own value of that field must not count.
 void add_caller(const proto::ControllerMethod& row, const std::string& user, std::string& body) {
     if (row.name == "createReaderGroup") {
-        pb::ReaderGroupConfiguration request;
-        request.ParseFromString(body);
-        proto::set_group_owner(request, user);
-        body = request.SerializeAsString();
+        pb::ReaderGroupConfiguration last;
+        last.set_owner(user);
+        body += last.SerializeAsString();
     } else if (row.request == "BookmarkRequest") {
         records::BookmarkRequest last;
         last.set_user(user);

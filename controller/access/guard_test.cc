@@ -2,7 +2,6 @@
 //
 // Tries every row of the tables of calls with every kind of caller, and then the rules that depend on stored objects.
 #include "controller/access/testing/guard_fixture.h"
-#include "proto/controller/group_owner.h"
 
 #include <set>
 
@@ -26,9 +25,10 @@ const std::string kMissing{to_string(ErrorCode::kNotFound)};
 const std::string kStranger{to_string(ErrorCode::kUnauthenticated)};
 
 std::vector<ControllerMethod> guarded_rows() {
-    std::vector<ControllerMethod> rows{proto::kControllerMethods.begin(), proto::kControllerMethods.end()};
-    rows.insert(rows.end(), proto::kOwnMethods.begin(), proto::kOwnMethods.end());
-    std::erase_if(rows, [](const ControllerMethod& row) { return row.resource == Resource::kNone; });
+    std::vector<ControllerMethod> rows{proto::kAllMethods.begin(), proto::kAllMethods.end()};
+    std::erase_if(rows, [](const ControllerMethod& row) {
+        return row.resource == Resource::kNone || row.resource == Resource::kByHandler;
+    });
     return rows;
 }
 
@@ -69,7 +69,7 @@ protected:
 
 TEST_F(Matrix, TheControllerServesExactlyTheRows) {
     EXPECT_EQ(port_->handlers.size(), guarded_rows().size() + 1);
-    expect("ok", proto::Listed{"getControllerServerList"}.row, "", "");
+    expect("ok", proto::kGetControllerServerListMethod, "", "");
 }
 
 TEST_F(Matrix, StrangersReachNoHandler) {
@@ -166,7 +166,7 @@ TEST_F(Matrix, EveryNameInARequestIsChecked) {
 
 TEST_F(Matrix, TheLastOfARepeatedFieldCountsAsItDoesForTheHandler) {
     set_user("ann", "prn::/scope:s/*,READ_UPDATE");
-    const ControllerMethod row = proto::Listed{"truncateStream"}.row;
+    const ControllerMethod row = proto::kTruncateStreamMethod;
     const std::string foreign = request_for(row, [](const std::string&) { return "t"; });
     expect(kDenied, row, request_for(row) + foreign, basic("ann"));
     expect(kInvalid, row, request_for(row) + "\xff", basic("ann"));
@@ -203,7 +203,7 @@ TEST_F(Matrix, CallsWithoutARowFail) {
 }
 
 TEST_F(Matrix, OnlyNodesForwardCalls) {
-    const ControllerMethod row = proto::Listed{"createTransaction"}.row;
+    const ControllerMethod row = proto::kCreateTransactionMethod;
     rpc::Request request{
         row.path(), request_for(row), {{"millrace-forwarded", "1"}, {"authorization", basic("admin")}}, "", "node"};
     ASSERT_TRUE(send(request).ok());
@@ -218,14 +218,13 @@ TEST_F(Matrix, OnlyNodesForwardCalls) {
     EXPECT_TRUE(reached_.at(row.path()).metadata.contains("millrace-forwarded"));
     EXPECT_TRUE(admitted_.empty());
 
-    expect(kDenied, proto::Listed{cluster::kHeatmapMethod}.row, encode(cluster::HeatmapRequest{{"s", "x"}, true}),
-           basic("admin"));
+    expect(kDenied, proto::kHeatmapMethod, encode(cluster::HeatmapRequest{{"s", "x"}, true}), basic("admin"));
 }
 
 TEST_F(Matrix, LimitsSeeOnlyAllowedCalls) {
     set_user("ann", "prn::/scope:s/*,READ");
     admission_ = Error{ErrorCode::kNoSpace, "too many"};
-    const ControllerMethod seal = proto::Listed{"sealStream"}.row;
+    const ControllerMethod seal = proto::kSealStreamMethod;
     expect(kDenied, seal, request_for(seal), basic("ann"));
     EXPECT_TRUE(admitted_.empty());
     expect(outcome(admission_), seal, request_for(seal), basic("admin"));
@@ -244,7 +243,7 @@ TEST_F(Matrix, LimitsWorkWithoutSecurity) {
     auto owned = std::make_unique<Port>();
     Port& port = *owned;
     const auto limited = limit_calls(std::move(owned), admit());
-    const ControllerMethod row = proto::Listed{"createTransaction"}.row;
+    const ControllerMethod row = proto::kCreateTransactionMethod;
     const rpc::Handler handler = [](rpc::Request) -> Task<Result<std::string>> { co_return std::string{}; };
     ASSERT_TRUE(world_.run([&] { return limited->serve({}, {{row.path(), handler}}, handler); }).ok());
     const auto ask = [&](rpc::Metadata headers) {
@@ -448,11 +447,11 @@ TEST_F(Guarded, AReaderResetsAndDeletesOnlyItsOwnGroups) {
     const std::string reads = "prn::/scope:s,READ;prn::/scope:s/*,READ;";
     set_user("intern", reads);
     pb::ReaderGroupConfiguration config = group_config("g", "x");
-    proto::set_group_owner(config, "intern");
+    config.set_owner("intern");
     call("reader", "createReaderGroup", config).value();
     // A node records no owner, as a server without security does not.
-    send(*proto::find_method(proto::controller_method("createReaderGroup")),
-         group_config("old", "x").SerializeAsString(), tokens_.node_authorization(), "node")
+    send(proto::kCreateReaderGroupMethod, group_config("old", "x").SerializeAsString(), tokens_.node_authorization(),
+         "node")
         .value();
     for (const std::string name : {"g", "old"}) {
         EXPECT_EQ(outcome(call("intern", "createReaderGroup", group_config(name, "x"))), "ok");
@@ -519,7 +518,7 @@ TEST_F(Guarded, ListsOfAScopeShowWhatTheUserMayRead) {
         make_table(name);
     }
     set_user("ann", "prn::/scope:s,READ;prn::/scope:s/stream:x,READ;prn::/scope:s/key-value-table:y,READ");
-    const auto expect_only = [this]<class Reply>(Reply, proto::Listed method, auto request, const std::string& name) {
+    const auto expect_only = [this]<class Reply>(Reply, Listed method, auto request, const std::string& name) {
         *request.mutable_scope() = scope_info("s");
         for (const int size : {1, 0}) {
             const Reply page = call<Reply>("ann", method, request).value();

@@ -30,7 +30,9 @@ public:
                                                      rpc::Handler otherwise) override {
         for (auto& [path, handler] : handlers) {
             const proto::ControllerMethod* const row = proto::find_method(path);
-            if (row == nullptr || (!admit_ && row->log == proto::Log::kNo)) continue;
+            if (row == nullptr || row->resource == proto::Resource::kByHandler ||
+                (!admit_ && row->log == proto::Log::kNo))
+                continue;
             handler = [admit = admit_, row, inner = handler](rpc::Request request) {
                 return run_admitted(admit, *row, inner, std::move(request));
             };

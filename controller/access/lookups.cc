@@ -9,8 +9,6 @@
 #include "controller/store/bookmark_store.h"
 #include "controller/store/buckets.h"
 #include "proto/controller/bookmark_calls.h"
-#include "proto/controller/group_owner.h"
-#include "proto/controller/refusal_reason.h"
 #include "proto/records/topic_calls.pb.h"
 
 namespace millrace::controller::access {
@@ -111,7 +109,7 @@ Task<Result<void>> check_all(const Handlers& handlers, Caller& caller, std::stri
 
 Task<Result<std::string>> readable_rates(const Handlers& handlers, Caller& caller, std::string body) {
     rpc::Request call;
-    call.method = cluster::kRatesMethod;
+    call.method = proto::kRatesMethod.path();
     call.body = std::move(body);
     const rpc::Handler& handler = handlers.at(call.method);
     MR_CO_TRY(const std::string reply, co_await handler(std::move(call)));
@@ -212,7 +210,7 @@ Task<Result<bool>> learn_spellings(const Handlers& handlers, Caller& caller, std
         const Result<void> found = co_await look_up(handlers, proto::controller_method("getStreamConfiguration"),
                                                     service::to_info(*object.stream), config);
         if (!found && !found.error().is(ErrorCode::kNotFound)) co_return found.error();
-        const std::string topic = proto::topic_name(config);
+        const std::string& topic = config.topic_name();
         if (found) caller.set_spelling(*object.stream, topic.empty() ? object.stream->stream : topic);
         has_all = has_all && found;
     }
@@ -238,7 +236,7 @@ Task<Result<std::string>> list_readable(const Handlers& handlers, Caller& caller
     }
     if (row.request == "BookmarksRequest") return readable_bookmarks(handlers, caller, row, std::move(body));
     if (row.request == "TopicsRequest") return readable_topics(handlers, caller, row.path(), std::move(body));
-    if (row.has_path(cluster::kRatesMethod)) return readable_rates(handlers, caller, std::move(body));
+    if (row.name == "getRates") return readable_rates(handlers, caller, std::move(body));
     if (row.name == "findSchemas") return find_readable_schemas(handlers, caller, std::move(body));
     return no_such_list(row.path());
 }
@@ -277,7 +275,7 @@ Task<Result<void>> check_stored_group(const Handlers& handlers, Caller& caller, 
     pb::ReaderGroupInfo request;
     request.set_scope(group.scope);
     request.set_readergroup(group.group);
-    proto::set_group_owner(request, "");  // asks for it
+    request.set_owner("");  // asks for it
     pb::ReaderGroupConfigResponse reply;
     MR_CO_TRY_VOID(co_await look_up(handlers, proto::controller_method("getReaderGroupConfig"), request, reply));
     if (reply.status() == pb::ReaderGroupConfigResponse::RG_NOT_FOUND) co_return ok();
@@ -287,8 +285,8 @@ Task<Result<void>> check_stored_group(const Handlers& handlers, Caller& caller, 
     MR_CO_TRY(const GroupStreams stored, streams_of(reply.config()));
     MR_CO_TRY_VOID(co_await learn_spellings(handlers, caller, Object::of_streams(stored.streams)));
     MR_CO_TRY_VOID(caller.check_stored(row, group, stored));
-    const std::optional<std::string> owner = proto::group_owner(reply);
-    co_return owner&& row.rule == proto::Rule::kChangesGroup ? caller.check_owner(group, stored, *owner) : ok();
+    const bool needs_owner = reply.has_owner() && row.rule == proto::Rule::kChangesGroup;
+    co_return needs_owner ? caller.check_owner(group, stored, reply.owner()) : ok();
 }
 
 Task<Result<void>> check_stored_bookmark(const Handlers& handlers, Caller& caller, const proto::ControllerMethod& row,

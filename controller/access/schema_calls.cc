@@ -39,7 +39,7 @@ Result<schemas::Request> parse_schema_request(const std::string& body) {
 
 Task<Result<std::string>> call_find(const Handlers& handlers, std::string body) {
     rpc::Request call;
-    call.method = schema::kFindMethod;
+    call.method = proto::kFindSchemasMethod.path();
     call.body = std::move(body);
     const rpc::Handler& handler = handlers.at(call.method);
     co_return co_await handler(std::move(call));

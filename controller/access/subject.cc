@@ -175,71 +175,35 @@ Result<Subject> read_heatmap_request(const std::string& body) {
     return named(request->stream.scope, "stream", request->stream.stream);
 }
 
-struct RequestReader {
-    std::string_view request;
-    Result<Subject> (*read)(const std::string& body);
-};
+using RequestReader = Result<Subject> (*)(const std::string& body);
 
-#define MR_MESSAGE(name) \
-    RequestReader { #name, read_message<pb::name> }
-constexpr std::array kRequestReaders{
-    RequestReader{"", read_nothing},
-    RequestReader{"BeginTransactionsRequest", read_message<records::BeginTransactionsRequest>},
-    RequestReader{"BookmarkRequest", read_message<records::BookmarkRequest>},
-    RequestReader{"BookmarksRequest", read_message<records::BookmarksRequest>},
-    RequestReader{"Change", read_change},
-    RequestReader{"CommitTransactionsRequest", read_message<records::CommitTransactionsRequest>},
-    RequestReader{"CopyRequest", read_message<records::CopyRequest>},
-    RequestReader{"HeatmapRequest", read_heatmap_request},
-    RequestReader{"HistoryRequest", read_message<records::HistoryRequest>},
-    RequestReader{"ListTransactionsRequest", read_message<records::ListTransactionsRequest>},
-    RequestReader{"SchemaRequest", read_schema_request},
-    RequestReader{"TopicRequest", read_message<records::TopicRequest>},
-    RequestReader{"TopicsRequest", read_message<records::TopicsRequest>},
-    MR_MESSAGE(CreateTxnRequest),
-    MR_MESSAGE(GetEpochSegmentsRequest),
-    MR_MESSAGE(GetSegmentsRequest),
-    MR_MESSAGE(KVTablesInScopeRequest),
-    MR_MESSAGE(KeyValueTableConfig),
-    MR_MESSAGE(KeyValueTableInfo),
-    MR_MESSAGE(ListCompletedTxnRequest),
-    MR_MESSAGE(PingTxnRequest),
-    MR_MESSAGE(ReaderGroupConfiguration),
-    MR_MESSAGE(ReaderGroupInfo),
-    MR_MESSAGE(RemoveWriterRequest),
-    MR_MESSAGE(ScaleRequest),
-    MR_MESSAGE(ScaleStatusRequest),
-    MR_MESSAGE(ScopeInfo),
-    MR_MESSAGE(ScopesRequest),
-    MR_MESSAGE(SegmentId),
-    MR_MESSAGE(ServerRequest),
-    MR_MESSAGE(StreamConfig),
-    MR_MESSAGE(StreamCut),
-    MR_MESSAGE(StreamCutRange),
-    MR_MESSAGE(StreamInfo),
-    MR_MESSAGE(StreamsInScopeRequest),
-    MR_MESSAGE(StreamsInScopeWithTagRequest),
-    MR_MESSAGE(SubscriberStreamCut),
-    MR_MESSAGE(TimestampFromWriter),
-    MR_MESSAGE(TxnRequest),
-};
-#undef MR_MESSAGE
-
-constexpr std::size_t reader_of(const proto::ControllerMethod& row) {
-    std::size_t index = 0;
-    while (index < kRequestReaders.size() && kRequestReaders[index].request != row.request) ++index;
-    return index;
+// A call whose request has no find_in() does not compile, unless it concerns no object.
+template <const auto& call>
+consteval RequestReader reader_of() {
+    using Request = typename std::remove_cvref_t<decltype(call)>::Request;
+    if constexpr (std::is_same_v<Request, records::ClusterChange>)
+        return read_change;
+    else if constexpr (std::is_same_v<Request, records::HeatmapRequest>)
+        return read_heatmap_request;
+    else if constexpr (std::is_same_v<Request, records::SchemaRequest>)
+        return read_schema_request;
+    else if constexpr (call.is_own() && call.resource <= proto::Resource::kRoot)
+        return read_nothing;
+    else
+        return read_message<Request>;
 }
-constexpr bool has_reader(const proto::ControllerMethod& row) { return reader_of(row) < kRequestReaders.size(); }
-static_assert(std::ranges::all_of(proto::kControllerMethods, has_reader) &&
-                  std::ranges::all_of(proto::kOwnMethods, has_reader),
-              "every request needs an entry in kRequestReaders");
+
+constexpr auto kRequestReaders = std::to_array<std::pair<std::string_view, RequestReader>>({
+#define MR_PRAVEGA_CALL(constant, name, ...) {#name, reader_of<proto::constant>()},
+#define MR_OWN_CALL(constant, name, ...) {#name, reader_of<proto::constant>()},
+#include "proto/controller/calls.inc"
+});
 
 }  // namespace
 
 Result<Subject> subject_of(const proto::ControllerMethod& row, const std::string& body) {
     if (row.name == "findSchemas") return read_find_request(body);
-    return kRequestReaders.at(reader_of(row)).read(body);
+    return std::ranges::find(kRequestReaders, row.name, [](const auto& one) { return one.first; })->second(body);
 }
 
 Result<GroupStreams> streams_of(const pb::ReaderGroupConfiguration& config) {

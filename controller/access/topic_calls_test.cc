@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "proto/controller/topic_calls.h"
 
 #include "controller/access/testing/guard_fixture.h"
 #include "controller/testing/topics.h"

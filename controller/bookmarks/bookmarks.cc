@@ -7,6 +7,7 @@
 #include "common/runtime/at_once.h"
 #include "common/telemetry/log.h"
 #include "proto/controller/bookmark_calls.h"
+#include "proto/controller/typed_calls.h"
 
 namespace millrace::controller::bookmarks {
 
@@ -104,7 +105,7 @@ Task<Result<records::BookmarkReply>> Bookmarks::open(Request request) {
         *record.mutable_reader() = request.reader();
     }
     // Only one program ever opens the bookmark of a reader.
-    const proto::Ticket ticket = request.has_reader() ? 0 : proto::ticket_of(request);
+    const proto::Ticket ticket = request.has_reader() ? 0 : request.ticket();
     if (bookmark && (request.request() == 0 || bookmark->record.opened_by() != request.request())) {
         // A late open must not fence a program that has committed or opened since.
         MR_CO_TRY(const bool is_repeat, proto::is_repeat(bookmark->record.tickets(), ticket));
@@ -224,8 +225,8 @@ Task<Result<records::BookmarkReply>> Bookmarks::remove(Request request) {
     if (request.has_reader())
         co_return Error{ErrorCode::kInvalidArgument, "a reader's bookmark goes with a reset or deletion of its group"};
     MR_CO_TRY(std::optional<StoredBookmark> bookmark, co_await store_.load(key));
-    if (!bookmark || proto::is_after(bookmark->created.number(), proto::ticket_of(request))) co_return no_bookmark(key);
-    MR_CO_TRY_VOID(proto::is_repeat(bookmark->record.tickets(), proto::ticket_of(request)));
+    if (!bookmark || proto::is_after(bookmark->created.number(), request.ticket())) co_return no_bookmark(key);
+    MR_CO_TRY_VOID(proto::is_repeat(bookmark->record.tickets(), request.ticket()));
     MR_CO_TRY_VOID(co_await finish_and_remove(std::move(*bookmark)));
     MR_LOG_INFO("bookmark deleted", {"bookmark", key.to_string()});
     co_return Reply{};
@@ -288,8 +289,9 @@ Task<Result<records::Verdicts>> Bookmarks::step_at_holder(BindTransactionsReques
     const auto reply = co_await transactions_.router().forward(
         {request.scope(), request.stream()},
         {std::string{proto::kBindTransactionsMethod}, request.SerializeAsString(), {}, {}});
-    records::Verdicts verdicts;
-    if (reply && *reply && verdicts.ParseFromString(**reply)) co_return verdicts;
+    if (reply) {
+        if (auto verdicts = proto::parse_reply(proto::kBindTransactionsMethod, *reply)) co_return verdicts;
+    }
     // The holder's session may not know a new stream yet. This one does, if it has read a decision that lists it.
     Result<records::Verdicts> own = co_await step_here(request);
     if (own || !own.error().is(ErrorCode::kNotFound)) co_return own;

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Parses and checks the requests for bookmarks, and repeats a call that loses a race.
+// Checks the requests for bookmarks, and repeats a call that loses a race.
 #include <set>
 
 #include "common/metadata/tree_rules.h"
 #include "controller/bookmarks/bookmarks.h"
 #include "controller/service/protocol.h"
 #include "proto/controller/bookmark_calls.h"
-#include "proto/controller/methods.h"
+#include "proto/controller/typed_calls.h"
 
 namespace millrace::controller::bookmarks {
 
@@ -50,22 +50,15 @@ Result<void> check_listed(const records::BookmarkRequest& request) {
     return ok();
 }
 
-template <class Request, class Attempt>
-Task<Result<std::string>> answer_bookmark_call(rpc::Request call, Attempt attempt) {
-    Request request;
-    if (!request.ParseFromString(call.body))
-        co_return bad_bookmark(call.method + " needs a " + Request::descriptor()->name());
-    const proto::Ticket ticket = proto::ticket_of(request);
+template <class Request, class Reply>
+Task<Result<Reply>> answer_bookmark_call(Bookmarks& bookmarks, Task<Result<Reply>> (Bookmarks::*attempt)(Request),
+                                         Request request) {
     request.DiscardUnknownFields();
-    if (ticket != 0) proto::set_ticket(request, ticket);
     for (int left = kBookmarkAttempts;;) {
-        const auto reply = co_await attempt(request);
-        if (reply) co_return reply->SerializeAsString();
-        // Clients retry a call that lost too many races, but not one that a full disk refuses.
-        const Error& error = reply.error();
-        if (error.is(ErrorCode::kNoSpace)) co_return Error{ErrorCode::kFailedPrecondition, error.detail()};
-        if (!error.is(ErrorCode::kVersionMismatch)) co_return error;
-        if (--left == 0) co_return Error{ErrorCode::kUnavailable, error.detail()};
+        Result<Reply> reply = co_await (bookmarks.*attempt)(request);
+        if (reply || !reply.error().is(ErrorCode::kVersionMismatch)) co_return reply;
+        // Clients retry a call that lost too many races.
+        if (--left == 0) co_return Error{ErrorCode::kUnavailable, reply.error().detail()};
     }
 }
 
@@ -107,13 +100,9 @@ Task<Result<std::string>> Bookmarks::sweep_around(rpc::Handler handler, rpc::Req
 }
 
 void Bookmarks::serve(Handlers& handlers) {
-    const auto add = [&]<class Message, class Answer>(proto::Listed call,
-                                                      Task<Result<Answer>> (Bookmarks::*method)(Message)) {
-        MR_CHECK(Message::descriptor()->name() == call.row.request);
-        handlers.emplace(call.row.path(), [this, method](rpc::Request request) {
-            return answer_bookmark_call<Message>(
-                std::move(request), [this, method](const Message& message) { return (this->*method)(message); });
-        });
+    const auto add = [&](const auto& call, auto method) {
+        proto::serve(handlers, call,
+                     [this, method](auto request) { return answer_bookmark_call(*this, method, std::move(request)); });
     };
     add(proto::kOpenBookmarkMethod, &Bookmarks::open);
     add(proto::kCommitBookmarkMethod, &Bookmarks::commit);
@@ -121,10 +110,7 @@ void Bookmarks::serve(Handlers& handlers) {
     add(proto::kDeleteBookmarkMethod, &Bookmarks::remove);
     add(proto::kListBookmarksMethod, &Bookmarks::list);
     add(proto::kRecoverBookmarksMethod, &Bookmarks::recover);
-    handlers.emplace(proto::Listed{proto::kBindTransactionsMethod}.row.path(), [this](rpc::Request request) {
-        return answer_bookmark_call<records::BindTransactionsRequest>(
-            std::move(request), [this](const auto& message) { return step_here(message); });
-    });
+    add(proto::kBindTransactionsMethod, &Bookmarks::step_here);
     const auto extend = [&](std::string_view call, auto method) {
         rpc::Handler& handler = handlers.at(proto::controller_method(call));
         handler = std::bind_front(method, this, std::move(handler));

@@ -7,7 +7,6 @@
 #include "common/cluster/records.h"
 #include "common/cluster/status.h"
 #include "common/telemetry/log.h"
-#include "proto/controller/ticket.h"
 
 namespace millrace::controller {
 namespace {
@@ -70,13 +69,13 @@ Task<Result<void>> try_change(cluster::View& view, cluster::Change change, proto
 
 }  // namespace
 
-Task<Result<std::string>> change_cluster(Clock& clock, cluster::View* view, std::string request) {
-    MR_CO_TRY(const cluster::Change change, cluster::decode_change(request));
+Task<Result<std::string>> change_cluster(Clock& clock, cluster::View* view, cluster::Change change,
+                                         proto::Ticket ticket) {
     if (view == nullptr) co_return Error{ErrorCode::kInvalidArgument, "this is a standalone server, not a cluster"};
     const Deadline deadline = Deadline::after(clock, kChangeTime);
     for (;;) {
         MR_CO_TRY_VOID(co_await view->refresh(deadline));
-        const Result<void> changed = co_await try_change(*view, change, proto::ticket_in(request));
+        const Result<void> changed = co_await try_change(*view, change, ticket);
         if (changed) break;
         if (!changed.error().is(ErrorCode::kVersionMismatch)) co_return changed.error();
     }

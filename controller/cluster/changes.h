@@ -8,11 +8,13 @@
 
 #include "common/cluster/change.h"
 #include "common/cluster/view.h"
+#include "proto/controller/ticket.h"
 
 namespace millrace::controller {
 
-// The handler of cluster::kChangeMethod. `view` is null in a standalone server, and outlives the call. Errors: those of
+// The handler of proto::kChangeMethod. `view` is null in a standalone server, and outlives the call. Errors: those of
 // cluster::apply_change; kUnavailable while ZooKeeper is unreachable.
-Task<Result<std::string>> change_cluster(Clock& clock, cluster::View* view, std::string request);
+Task<Result<std::string>> change_cluster(Clock& clock, cluster::View* view, cluster::Change change,
+                                         proto::Ticket ticket);
 
 }  // namespace millrace::controller

@@ -6,6 +6,7 @@
 #include "common/cluster/records.h"
 #include "common/load/load_report.h"
 #include "common/runtime/at_once.h"
+#include "proto/controller/methods.h"
 
 namespace millrace::controller {
 
@@ -51,8 +52,9 @@ Task<bool> ClusterChanges::ask_controllers(std::vector<std::string>& paths) {
     (void)co_await for_each_at_once(std::move(addresses), [&](std::string address) -> Task<Result<void>> {
         Source& source = sources_.at(address);
         source.seen.set_version(cluster::kRecordVersion);
-        const Result<std::string> reply = co_await source.channel->call(
-            std::string{kChangesMethod}, source.seen.SerializeAsString(), Deadline::after(clock_, kChangesTimeout));
+        const Result<std::string> reply =
+            co_await source.channel->call(std::string{proto::kChangesMethod}, source.seen.SerializeAsString(),
+                                          Deadline::after(clock_, kChangesTimeout));
         auto changes = cluster::parse_record<records::MetadataChanges>(reply ? *reply : "", "the list of changes");
         // After a failure, ask without a position. The list may have grown too long for a reply.
         source.seen = changes ? std::move(*changes) : records::MetadataChanges{};

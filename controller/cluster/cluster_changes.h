@@ -16,8 +16,6 @@
 
 namespace millrace::controller {
 
-// A Millrace-specific RPC. Its request and its reply are a records::MetadataChanges.
-inline constexpr std::string_view kChangesMethod = "/millrace.Cluster/getChanges";
 Task<Result<std::string>> answer_changes(const store::ChangeLog& log, std::string request);
 
 // Anything may have changed if a controller does not answer, if a node has joined or left, or if streams have another

@@ -14,6 +14,7 @@
 #include "controller/schemas/nodes.h"
 #include "controller/store/buckets.h"
 #include "controller/store/values.h"
+#include "proto/controller/methods.h"
 #include "proto/controller/ticket.h"
 #include "proto/records/controller.pb.h"
 
@@ -126,8 +127,7 @@ struct Registry::Snapshot {
 // Answers a request from one state of the index.
 class Registry::Attempt {
 public:
-    Attempt(Registry& registry, const Request& request, proto::Ticket ticket)
-        : registry_{registry}, request_{request}, ticket_{ticket} {}
+    Attempt(Registry& registry, const Request& request) : registry_{registry}, request_{request} {}
 
     // kVersionMismatch: the index has changed meanwhile.
     Task<Result<Reply>> run() {
@@ -141,7 +141,7 @@ public:
         }
         if (action == Request::GET_SCHEMAS) co_return co_await several_schemas();
         // A writer that registers a known schema gets its id in every mode.
-        if (schema::method_for(request_) == schema::kChangeMethod && action != Request::REGISTER) {
+        if (&proto::call_for(request_) == &proto::kChangeSchemasMethod && action != Request::REGISTER) {
             if (Reply refused = check_mode(index(), request_); refused.refusal() != 0) co_return refused;
         }
         if (action == Request::SET_MODE) co_return co_await change_mode();
@@ -187,7 +187,7 @@ private:
         const Result<metadata::Node> scope = co_await nodes().get(path, metadata::Freshness::kLatest);
         if (!scope && !scope.error().is(ErrorCode::kNotFound)) co_return scope.error();
         if (!scope || scope->stat.version != store::kLiveScope ||
-            proto::is_after(scope->stat.created.number(), ticket_)) {
+            proto::is_after(scope->stat.created.number(), request_.ticket())) {
             co_return does_not_exist(Missing::Kind::kScope, "'" + request_.scope() + "'");
         }
         MR_CO_TRY(const auto record, store::parsed<records::ScopeRecord>(path, scope->value));
@@ -508,12 +508,12 @@ private:
     }
 
     Task<Result<Reply>> commit(std::function<Reply(Index&)> change) {
-        MR_CO_TRY(const bool is_repeat, proto::is_repeat(index().tickets(), ticket_));
+        MR_CO_TRY(const bool is_repeat, proto::is_repeat(index().tickets(), request_.ticket()));
         std::string value;
         const Reply reply = co_await run_blocking(pool(), [&] {
             Index changed = index();
             Reply outcome = change(changed);
-            proto::note_ticket(*changed.mutable_tickets(), ticket_);
+            proto::note_ticket(*changed.mutable_tickets(), request_.ticket());
             value = store::stored(std::move(changed));
             return outcome;
         });
@@ -542,7 +542,6 @@ private:
 
     Registry& registry_;
     const Request& request_;
-    const proto::Ticket ticket_;
     std::uint64_t nonce_ = 0;    // of the scope
     std::string path_;           // of the index
     KnownMeaning wanted_;        // of the request's schema
@@ -554,15 +553,12 @@ private:
     std::vector<std::uint32_t> unused_;
 };
 
-Task<Result<std::string>> Registry::call(std::string_view method, std::string body) {
-    Request request;
-    if (!request.ParseFromString(std::exchange(body, {})) || !Request::Action_IsValid(request.action()) ||
-        schema::method_for(request) != method) {
-        co_return schema::invalid("the request is not one for " + std::string{method});
-    }
+Task<Result<std::string>> Registry::call(const proto::SchemaCall& method, rpc::Request given) {
+    MR_CO_TRY(Request request, proto::parse_request(method, std::exchange(given, {})));
+    if (!Request::Action_IsValid(request.action()) || &proto::call_for(request) != &method)
+        co_return schema::invalid("the request is not one for " + method.path());
     MR_CO_TRY_VOID(check_internal_name("scope", request.scope()));
     if (const Reply refused = check_form(request); refused.refusal() != 0) co_return refused.SerializeAsString();
-    const proto::Ticket ticket = proto::ticket_of(request);
     request.DiscardUnknownFields();
     const Error busy{ErrorCode::kUnavailable, "the schema registry is busy; try again"};
     if (calls_ == kCallsMax) co_return busy;
@@ -572,9 +568,9 @@ Task<Result<std::string>> Registry::call(std::string_view method, std::string bo
     {
         // The changes of one controller take turns, so that they lose races only to other controllers.
         std::optional<Permits::Permit> turn;
-        if (method == schema::kChangeMethod) turn.emplace(co_await changing_.take());
+        if (&method == &proto::kChangeSchemasMethod) turn.emplace(co_await changing_.take());
         for (int attempts = 0; attempts < kAttemptsMax; ++attempts) {
-            Attempt attempt{*this, request, ticket};
+            Attempt attempt{*this, request};
             reply = co_await attempt.run();
             if (reply || !reply.error().is(ErrorCode::kVersionMismatch)) break;
             reply = busy;

@@ -16,6 +16,7 @@
 #include "common/metadata/settled_store.h"
 #include "common/runtime/permits.h"
 #include "common/runtime/runtime.h"
+#include "proto/controller/typed_calls.h"
 
 namespace millrace::controller::schemas {
 
@@ -25,9 +26,9 @@ class Registry {
 public:
     Registry(Runtime runtime, metadata::MetadataStore& metadata) : runtime_{runtime}, nodes_{metadata, runtime.clock} {}
 
-    // `method` is one of the three in registry_terms.h, and lives forever. The registry's own refusals are in the
-    // reply. Errors: kNotFound for a missing scope, kInvalidArgument, kUnavailable, and those of the metadata store.
-    Task<Result<std::string>> call(std::string_view method, std::string body);
+    // The registry's own refusals are in the reply.
+    // Errors: kNotFound for a missing scope, kInvalidArgument, kUnavailable, and those of the metadata store.
+    Task<Result<std::string>> call(const proto::SchemaCall& method, rpc::Request given);
 
 private:
     class Attempt;

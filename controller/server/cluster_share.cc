@@ -8,6 +8,7 @@
 #include "common/load/load_report.h"
 #include "common/runtime/at_once.h"
 #include "controller/store/values.h"
+#include "proto/controller/typed_calls.h"
 
 namespace millrace::controller {
 
@@ -17,30 +18,28 @@ constexpr std::chrono::seconds kLeaderTimeout{2};
 
 }  // namespace
 
-Task<Result<std::string>> answer_safe_time(Runtime runtime, rpc::Rpc& rpc, std::vector<Endpoint> others,
-                                           const retention::AgeClock& clock, std::string request) {
-    records::SafeTime safe;
-    if (!safe.ParseFromString(request)) co_return Error{ErrorCode::kInvalidArgument, "the request is not a SafeTime"};
+Task<Result<records::SafeTime>> answer_safe_time(Runtime runtime, rpc::Rpc& rpc, std::vector<Endpoint> others,
+                                                 const retention::AgeClock& clock, records::SafeTime safe) {
     if (safe.now_ms() != 0) others.clear();
     safe.set_now_ms(clock.wall_ms());
-    request = safe.SerializeAsString();
+    const std::string request = safe.SerializeAsString();
     safe.set_time_ms(clock.safe_wall_ms(safe.time_ms()));
     const auto ask = [&](std::size_t index) -> Task<Result<void>> {
         const std::unique_ptr<rpc::Channel> channel = rpc.channel(others[index]);
-        const Result<std::string> reply = co_await channel->call("/millrace.Cluster/getSafeTime", request,
+        const Result<std::string> reply = co_await channel->call(proto::kSafeTimeMethod.path(), request,
                                                                  Deadline::after(runtime.clock, kLeaderTimeout));
         co_await channel->close();
-        records::SafeTime other;
-        if (!reply || !other.ParseFromString(*reply))
+        const auto other = proto::parse_reply(proto::kSafeTimeMethod, reply);
+        if (!other)
             co_return Error{ErrorCode::kUnavailable,
                             "the node at " + others[index].to_string() +
                                 " does not show its clock. Try again, or truncate at a position"};
-        safe.set_time_ms(std::min(safe.time_ms(), other.time_ms()));
-        safe.set_now_ms(std::min(safe.now_ms(), other.now_ms()));
+        safe.set_time_ms(std::min(safe.time_ms(), other->time_ms()));
+        safe.set_now_ms(std::min(safe.now_ms(), other->now_ms()));
         co_return ok();
     };
     MR_CO_TRY_VOID(co_await for_each_at_once(runtime.executor, others.size(), ask));
-    co_return safe.SerializeAsString();
+    co_return safe;
 }
 
 Task<Result<std::string>> answer_with(retention::AgeClock& clock, std::string request) {
@@ -73,11 +72,11 @@ Task<Result<records::AgeClockRecord>> ask_age_clock(Clock& clock, rpc::Rpc& rpc,
     records::SafeTime own;
     own.set_now_ms(clock.wall_now().time_since_epoch().count());
     const std::unique_ptr<rpc::Channel> channel = rpc.channel(cluster::controller_inside(*leader));
-    const Result<std::string> reply = co_await channel->call(std::string{kAgeClockMethod}, own.SerializeAsString(),
-                                                             Deadline::after(clock, kLeaderTimeout));
+    const Result<std::string> reply = co_await channel->call(
+        std::string{proto::kAgeClockMethod}, own.SerializeAsString(), Deadline::after(clock, kLeaderTimeout));
     co_await channel->close();
     if (!reply) co_return reply.error();
-    co_return store::parsed<records::AgeClockRecord>(std::string{kAgeClockMethod}, *reply);
+    co_return store::parsed<records::AgeClockRecord>(std::string{proto::kAgeClockMethod}, *reply);
 }
 
 }  // namespace millrace::controller

@@ -15,16 +15,13 @@
 
 namespace millrace::controller {
 
-// A Millrace-specific RPC that the leader serves. The request is a SafeTime, and the reply an AgeClockRecord.
-inline constexpr std::string_view kAgeClockMethod = "/millrace.Cluster/getAgeClock";
 // Returns the clock's value as a reply. Errors: kUnavailable if this controller does not keep the clock.
 Task<Result<std::string>> answer_with(retention::AgeClock& clock, std::string request);
 // Also shows the leader this node's wall clock.
 Task<Result<records::AgeClockRecord>> ask_age_clock(Clock& clock, rpc::Rpc& rpc, const cluster::View& view);
-// Any controller serves this, and fails if one of the `others` does not answer. The request and the reply are a
-// SafeTime.
-Task<Result<std::string>> answer_safe_time(Runtime runtime, rpc::Rpc& rpc, std::vector<Endpoint> others,
-                                           const retention::AgeClock& clock, std::string request);
+// Any controller serves this, and fails if one of the `others` does not answer.
+Task<Result<records::SafeTime>> answer_safe_time(Runtime runtime, rpc::Rpc& rpc, std::vector<Endpoint> others,
+                                                 const retention::AgeClock& clock, records::SafeTime safe);
 
 class ClusterShare final : public workflow::Share {
 public:

@@ -4,7 +4,6 @@
 #include "common/cluster/levels.h"
 #include "common/runtime/gate.h"
 #include "common/runtime/signal.h"
-#include "common/schema/registry_terms.h"
 #include "common/telemetry/log.h"
 #include "controller/bookmarks/bookmarks.h"
 #include "controller/cluster/changes.h"
@@ -25,7 +24,9 @@
 #include "controller/time/watermarks.h"
 #include "controller/transactions/calls.h"
 #include "controller/workflow/tidying.h"
-#include "proto/controller/methods.h"
+#include "proto/controller/typed_calls.h"
+#include "proto/records/cluster.pb.h"
+#include "proto/records/overview.pb.h"
 
 namespace millrace::controller {
 
@@ -106,35 +107,32 @@ public:
         const auto lease_max = std::chrono::floor<std::chrono::milliseconds>(options_.transaction_lease_max);
         handlers.merge(transactions::handlers(transactions_, lease_max));
         bookmarks_.serve(handlers);
-        const auto add = [&handlers](proto::Listed call, rpc::Handler handler) {
-            handlers.emplace(call.row.path(), std::move(handler));
-        };
-        add(cluster::kStatusMethod, [this](rpc::Request) { return status(); });
-        add(kAgeClockMethod,
-            [this](rpc::Request call) { return answer_with(retention_.age_clock(), std::move(call.body)); });
-        add("/millrace.Cluster/getSafeTime", [this, &rpc](rpc::Request call) {
-            return answer_safe_time(runtime_, rpc, other_controllers(), retention_.age_clock(), std::move(call.body));
+        proto::serve(handlers, proto::kSafeTimeMethod, [this, &rpc](records::SafeTime request) {
+            return answer_safe_time(runtime_, rpc, other_controllers(), retention_.age_clock(), std::move(request));
         });
-        add("/millrace.Cluster/resumeRetention", [this](rpc::Request) { return resume_retention(); });
-        add(kDescribePartitionsMethod, [this](rpc::Request call) { return facts_.answer(std::move(call.body)); });
-        add(proto::kTicketMethod, [this](rpc::Request) { return new_ticket(); });
-        add(kChangesMethod, [this](rpc::Request call) { return answer_changes(change_log_, std::move(call.body)); });
-        add(cluster::kChangeMethod, [this](rpc::Request call) { return change(std::move(call.body)); });
-        add(cluster::kReportLoadMethod, [this](rpc::Request call) { return take_report(std::move(call.body)); });
-        add(cluster::kHeatmapMethod, [this, &rpc](rpc::Request call) { return heatmap(rpc, std::move(call.body)); });
-        add("/millrace.Cluster/getHistory",
-            [this](rpc::Request call) { return stream_history(store_, std::move(call.body)); });
-        add(cluster::kRatesMethod, [this, &rpc](rpc::Request call) {
+        proto::serve(handlers, proto::kResumeRetentionMethod, *this, &Server::resume_retention);
+        proto::serve(handlers, proto::kDescribePartitionsMethod, facts_, &NodeFacts::answer);
+        proto::serve(handlers, proto::kTicketMethod, *this, &Server::new_ticket);
+        proto::serve(handlers, proto::kHistoryMethod, std::bind_front(stream_history, std::ref(store_)));
+        // The messages of these calls have a version, which their own decoders check.
+        const auto add = [&handlers](const proto::ControllerMethod& call, rpc::Handler handler) {
+            handlers.emplace(call.path(), std::move(handler));
+        };
+        add(proto::kStatusMethod, [this](rpc::Request) { return status(); });
+        add(proto::kAgeClockMethod,
+            [this](rpc::Request call) { return answer_with(retention_.age_clock(), std::move(call.body)); });
+        add(proto::kChangesMethod,
+            [this](rpc::Request call) { return answer_changes(change_log_, std::move(call.body)); });
+        add(proto::kChangeMethod, [this](rpc::Request call) { return change(std::move(call)); });
+        add(proto::kReportLoadMethod, [this](rpc::Request call) { return take_report(std::move(call.body)); });
+        add(proto::kHeatmapMethod, [this, &rpc](rpc::Request call) { return heatmap(rpc, std::move(call.body)); });
+        add(proto::kRatesMethod, [this, &rpc](rpc::Request call) {
             return rates_.gather(runtime_, rpc, other_controllers(), scaler_.rates(), std::move(call.body));
         });
-        const auto add_registry_call = [&](proto::Listed call, std::string_view method) {
-            add(call, [this, method](rpc::Request request) { return registry_.call(method, std::move(request.body)); });
-        };
-        add_registry_call(schema::kReadMethod, schema::kReadMethod);
-        add_registry_call(schema::kChangeMethod, schema::kChangeMethod);
-        add_registry_call(schema::kFindMethod, schema::kFindMethod);
-        add("/millrace.Cluster/shareUsage", [this](rpc::Request call) { return share_usage(std::move(call.body)); });
-        // Checked with security off too, so that every test finds a handler that was added without proto::Listed.
+        for (const auto* call : {&proto::kReadSchemasMethod, &proto::kChangeSchemasMethod, &proto::kFindSchemasMethod})
+            add(*call, [this, call](rpc::Request request) { return registry_.call(*call, std::move(request)); });
+        add(proto::kShareUsageMethod, [this](rpc::Request call) { return share_usage(std::move(call.body)); });
+        // Checked with security off too, so that every test finds a handler without a row.
         for (const auto& entry : handlers) MR_CHECK(proto::find_method(entry.first) != nullptr);
         // Calls can arrive from here on. They run on this executor too, so the address that discovery returns is set
         // before any of them runs.
@@ -233,14 +231,16 @@ private:
                         Leader::Duties{.elected = [] {}, .adopt_workflows = [this] { return resume(); }});
     }
 
-    Task<Result<std::string>> new_ticket() {
+    Task<Result<records::ChangeFields>> new_ticket(records::NoFields) {
         MR_CO_TRY(const proto::Ticket ticket, co_await store_.new_ticket());
-        co_return ticket == 0 ? std::string{} : proto::ticket_reply(ticket);
+        records::ChangeFields reply;
+        reply.set_ticket(ticket);
+        co_return reply;
     }
 
-    Task<Result<std::string>> resume_retention() {
+    Task<Result<records::NoFields>> resume_retention(records::ChangeFields) {
         MR_CO_TRY_VOID(co_await hold_.release());
-        co_return std::string{};
+        co_return records::NoFields{};
     }
 
     Task<Result<std::string>> status() {
@@ -252,14 +252,16 @@ private:
         co_return encode(status);
     }
 
-    Task<Result<std::string>> change(std::string body) {
-        MR_CO_TRY(const cluster::Change asked, cluster::decode_change(body));
+    Task<Result<std::string>> change(rpc::Request call) {
+        MR_CO_TRY(const cluster::Change asked, cluster::decode_change(call.body));
+        MR_CO_TRY(const records::ClusterChange request, proto::parse_request(proto::kChangeMethod, call));
         const std::optional<cluster::Chore> chore = chore_of(asked);
         if (!chore || options_.chores == nullptr)
-            co_return co_await change_cluster(runtime_.clock, options_.cluster.value_or(ClusterRole{}).view, body);
-        MR_CO_TRY(const bool is_repeat, proto::is_repeat(chore_tickets_, proto::ticket_in(body)));
+            co_return co_await change_cluster(runtime_.clock, options_.cluster.value_or(ClusterRole{}).view, asked,
+                                              request.ticket());
+        MR_CO_TRY(const bool is_repeat, proto::is_repeat(chore_tickets_, request.ticket()));
         if (is_repeat) co_return co_await status();
-        proto::note_ticket(chore_tickets_, proto::ticket_in(body));
+        proto::note_ticket(chore_tickets_, request.ticket());
         cluster::ByChore<std::uint64_t> requests = options_.chores->requests();
         ++requests[*chore];
         options_.chores->follow(requests);
@@ -298,7 +300,7 @@ private:
             co_return encode(own);
         }
         const std::unique_ptr<rpc::Channel> channel = rpc.channel(controller_inside(*holder));
-        Result<std::string> reply = co_await channel->call(std::string{cluster::kHeatmapMethod},
+        Result<std::string> reply = co_await channel->call(std::string{proto::kHeatmapMethod},
                                                            encode(cluster::HeatmapRequest{request.stream, true}),
                                                            Deadline::after(runtime_.clock, kForwardTime));
         co_await channel->close();

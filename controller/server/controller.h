@@ -58,7 +58,7 @@ struct ControllerOptions {
     cluster::ChoreRunner* chores = nullptr;
     // Returns the token for one request to a segment store. Empty without security.
     std::function<std::string()> node_token{};
-    // Answers limits::kShareUsageMethod. Empty if the server has no limits.
+    // Answers proto::kShareUsageMethod. Empty if the server has no limits.
     std::function<Result<std::string>(const std::string&)> share_usage{};
     // Removes the groups of a scope that is marked for deletion from the stores. Empty if this process runs no groups.
     std::function<Task<Result<void>>(std::string scope)> drop_groups{};
@@ -81,7 +81,7 @@ public:
     virtual Endpoint local() const = 0;
     // Explains why retention waits for an operator; empty if it does not.
     virtual std::string retention_trouble() const = 0;
-    // A segment store in the same process reports its load here. Remote stores call cluster::kReportLoadMethod.
+    // A segment store in the same process reports its load here. Remote stores call proto::kReportLoadMethod.
     virtual void report_load(const cluster::LoadReport& report) = 0;
     // Stores create the segments of a transaction at their first use, and must ask here first.
     // Answers SegmentStoreOptions::ask_coordinator for a store in the same process. close() waits for these calls.

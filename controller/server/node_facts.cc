@@ -9,7 +9,7 @@
 #include "common/load/load_report.h"
 #include "common/model/segment_name.h"
 #include "common/runtime/at_once.h"
-#include "proto/controller/kafka_groups.h"
+#include "proto/controller/typed_calls.h"
 
 namespace millrace::controller {
 
@@ -64,20 +64,18 @@ Task<Result<records::PartitionsReply>> NodeFacts::ask_node(cluster::NodeId node,
     const cluster::Member* const member = state.member(node);
     if (member != nullptr && member->controller && node != options_.cluster->node) {
         const Result<std::string> bytes =
-            co_await call(cluster::controller_inside(*member), std::string{kDescribePartitionsMethod},
+            co_await call(cluster::controller_inside(*member), std::string{proto::kDescribePartitionsMethod},
                           request.SerializeAsString(), kNodeFactsLimit);
-        records::PartitionsReply reply;
-        if (bytes && reply.ParseFromString(*bytes) && reply.facts_size() == request.questions_size()) co_return reply;
+        auto reply = proto::parse_reply(proto::kDescribePartitionsMethod, bytes);
+        if (reply && reply->facts_size() == request.questions_size()) co_return reply;
     }
     co_return co_await TopicFacts::describe(std::move(request));
 }
 
-Task<Result<std::string>> NodeFacts::answer(std::string body) {
-    records::PartitionsRequest request;
-    if (!request.ParseFromString(body) || request.questions_size() > kMaxPartitions)
+Task<Result<records::PartitionsReply>> NodeFacts::answer(records::PartitionsRequest request) {
+    if (request.questions_size() > kMaxPartitions)
         co_return Error{ErrorCode::kInvalidArgument, "the request is not a PartitionsRequest of one topic"};
-    MR_CO_TRY(const records::PartitionsReply reply, co_await TopicFacts::describe(std::move(request)));
-    co_return reply.SerializeAsString();
+    co_return co_await TopicFacts::describe(std::move(request));
 }
 
 Task<Result<records::KafkaGroups>> NodeFacts::find_queues(std::string scope, std::uint64_t topic_id) {
@@ -97,10 +95,8 @@ Task<Result<records::KafkaGroups>> NodeFacts::find_queues(std::string scope, std
             bytes = co_await call(cluster::controller_inside(other->second), std::string{proto::kKafkaGroupsMethod},
                                   request.SerializeAsString(), kSubscribersLimit);
     }
-    records::KafkaGroups groups;
-    if (!bytes && !bytes.error().is(ErrorCode::kUnsupported)) co_return bytes.error();
-    if (bytes && !groups.ParseFromString(*bytes)) co_return Error{ErrorCode::kInternal, "a node's reply is malformed"};
-    co_return groups;
+    if (!bytes && bytes.error().is(ErrorCode::kUnsupported)) co_return records::KafkaGroups{};
+    co_return proto::parse_reply(proto::kKafkaGroupsMethod, bytes);
 }
 
 }  // namespace millrace::controller

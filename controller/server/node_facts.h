@@ -14,8 +14,6 @@
 
 namespace millrace::controller {
 
-inline constexpr std::string_view kDescribePartitionsMethod = "/millrace.Cluster/describePartitions";
-
 class NodeFacts final : public retention::TopicFacts {
 public:
     NodeFacts(Runtime runtime, rpc::Rpc& rpc, segments::Segments& segments, const ControllerOptions& options)
@@ -23,8 +21,8 @@ public:
 
     Task<Result<records::PartitionsReply>> describe(records::PartitionsRequest request) override;
     Task<Result<records::KafkaGroups>> find_queues(std::string scope, std::uint64_t topic_id) override;
-    // Serves kDescribePartitionsMethod.
-    Task<Result<std::string>> answer(std::string body);
+    // Serves proto::kDescribePartitionsMethod.
+    Task<Result<records::PartitionsReply>> answer(records::PartitionsRequest request);
     // Ends the calls to other nodes.
     Task<void> close();
 

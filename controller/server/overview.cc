@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "common/runtime/gate.h"
-#include "proto/records/overview.pb.h"
+#include "proto/controller/methods.h"
 
 namespace millrace::controller {
 
@@ -50,7 +50,7 @@ struct EpochTimes {
 Task<Result<cluster::Rates>> rates_of_other(Clock& clock, rpc::Rpc& rpc, Endpoint other) {
     const std::unique_ptr<rpc::Channel> channel = rpc.channel(std::move(other));
     const Result<std::string> reply =
-        co_await channel->call(std::string{cluster::kRatesMethod}, encode(cluster::RatesRequest{.forwarded = true}),
+        co_await channel->call(std::string{proto::kRatesMethod}, encode(cluster::RatesRequest{.forwarded = true}),
                                Deadline::after(clock, kOtherRatesTime));
     co_await channel->close();
     if (!reply) co_return reply.error();
@@ -59,9 +59,7 @@ Task<Result<cluster::Rates>> rates_of_other(Clock& clock, rpc::Rpc& rpc, Endpoin
 
 }  // namespace
 
-Task<Result<std::string>> stream_history(store::StreamStore& store, std::string body) {
-    records::HistoryRequest request;
-    if (!request.ParseFromString(body)) co_return Error{ErrorCode::kInvalidArgument, "not a HistoryRequest"};
+Task<Result<records::History>> stream_history(store::StreamStore& store, records::HistoryRequest request) {
     const StreamName name{request.scope(), request.stream()};
     MR_CO_TRY_VOID(check_internal_name("scope", name.scope));
     MR_CO_TRY_VOID(check_internal_name("stream", name.stream));
@@ -95,7 +93,7 @@ Task<Result<std::string>> stream_history(store::StreamStore& store, std::string 
         co_await yield();
     }
     std::reverse(history.mutable_epochs()->pointer_begin(), history.mutable_epochs()->pointer_end());
-    co_return history.SerializeAsString();
+    co_return history;
 }
 
 Task<void> RatesGatherer::refresh(Runtime runtime, rpc::Rpc& rpc, std::vector<Endpoint> others) {

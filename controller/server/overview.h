@@ -13,11 +13,12 @@
 #include "common/runtime/gate.h"
 #include "common/runtime/runtime.h"
 #include "controller/store/stream_store.h"
+#include "proto/records/overview.pb.h"
 
 namespace millrace::controller {
 
-// Takes a records::HistoryRequest and returns a records::History. Errors: kNotFound, kInvalidArgument.
-Task<Result<std::string>> stream_history(store::StreamStore& store, std::string body);
+// Errors: kNotFound, kInvalidArgument.
+Task<Result<records::History>> stream_history(store::StreamStore& store, records::HistoryRequest request);
 
 // Any user may ask for rates, so all calls within half a second share one round of calls to the other controllers.
 class RatesGatherer {

@@ -7,7 +7,6 @@
 
 #include "controller/testing/cluster.h"
 #include "controller/testing/topics.h"
-#include "proto/controller/refusal_reason.h"
 
 namespace millrace::controller {
 namespace {
@@ -113,8 +112,7 @@ TEST(UpdateStream, IsRefusedIfTheExpectedConfigurationHasChanged) {
         expected.mutable_streaminfo()->set_accessoperation(pb::StreamInfo::READ_WRITE);
         pb::StreamConfig config = expected;
         config.mutable_tags()->add_tag("blue");
-        config.GetReflection()->MutableUnknownFields(&config)->AddLengthDelimited(proto::kExpectedConfigField,
-                                                                                  expected.SerializeAsString());
+        config.set_expected_config(expected.SerializeAsString());
         return config;
     };
     const pb::StreamConfig stale = with_tag(read());

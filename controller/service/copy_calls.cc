@@ -2,7 +2,6 @@
 //
 // Calls that create, show and change the copy of a stream (docs/formats/copies.md). A mirror chooses the epochs and the
 // ids of the segments, so these calls check everything that a scale would have computed.
-#include "proto/controller/copy_calls.h"
 
 #include <algorithm>
 #include <map>
@@ -205,7 +204,7 @@ Task<Result<records::Copy>> Service::create_copy(CopyRequest request) {
     MR_CO_TRY(const StreamName name, copy_name(request));
     MR_CO_TRY_VOID(check_user_name("stream", name.stream));
     MR_CO_TRY(records::ConfigRecord config, given_config(request));
-    StreamRecord record = new_stream(std::move(config), proto::ticket_of(request));
+    StreamRecord record = new_stream(std::move(config), request.ticket());
     MR_CO_TRY_VOID(store::mark_as_copy(record, request.source()));
     MR_CO_TRY(const stream::Epoch origin, given_epoch(name, 0, request.origin(), record.created_ms()));
     MR_CO_TRY(const stream::Epoch first, given_epoch(name, request.epoch(), request.segments(), record.created_ms()));

@@ -73,7 +73,7 @@ Task<Result<pb::UpdateStreamStatus>> Service::truncate_stream(pb::StreamCut requ
     records::TopicRequest::Cut given;
     *given.mutable_segments() = wanted.segments();
     *given.mutable_positions() = wanted.offsets();
-    co_return co_await truncate_at(*name, proto::ticket_of(request), std::move(given));
+    co_return co_await truncate_at(*name, request.ticket(), std::move(given));
 }
 
 Task<Result<pb::UpdateStreamStatus>> Service::truncate_at(StreamName name, proto::Ticket ticket,

@@ -7,8 +7,8 @@
 //   epoch 2   5 [0, 2/3)                  4
 #include <gtest/gtest.h>
 
+#include "common/base/text.h"
 #include "controller/testing/cluster.h"
-#include "proto/controller/segment_facts.h"
 
 namespace millrace::controller {
 namespace {
@@ -76,8 +76,8 @@ TEST_F(CutCalls, TruncationDeletesWhatLiesBeforeTheCutAndNothingElse) {
 TEST_F(CutCalls, TruncationNotesWhereDeletedSegmentsEnded) {
     const auto end_of = [this](std::int64_t segment) {
         pb::SegmentId request = service::to_id(kCutStream, SegmentId{segment});
-        proto::add_decimal(request, proto::kSegmentEndField);
-        return proto::added_decimal(cluster.ask(&Service::get_successors, request), proto::kSegmentEndField);
+        request.set_segment_end("0");
+        return parse_number<std::int64_t>(cluster.ask(&Service::get_successors, request).segment_end());
     };
     cluster.segments.segments.at(segment_name(kCutStream, SegmentId{k2})).length = 0;
     EXPECT_EQ(cluster.truncate(kCutStream, {{1, 500}, {k2, 0}, {k3, -1}}), Status::SUCCESS);

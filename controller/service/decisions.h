@@ -63,14 +63,12 @@ struct Once {
     // `Decide` recognizes the call's earlier steps itself, so it also gets a repeat.
     bool resumes = false;
 
-    static Once of(const google::protobuf::Message& request) { return {proto::ticket_of(request)}; }
-    static Once resuming(const google::protobuf::Message& request) {
-        return {.ticket = proto::ticket_of(request), .resumes = true};
-    }
+    static Once of(const auto& request) { return {request.ticket()}; }
+    static Once resuming(const auto& request) { return {.ticket = request.ticket(), .resumes = true}; }
 };
 
-inline bool has_change_of(const StreamRecord& record, const google::protobuf::Message& request) {
-    return std::ranges::count(record.tickets(), proto::ticket_of(request)) > 0;
+bool has_change_of(const StreamRecord& record, const auto& request) {
+    return std::ranges::count(record.tickets(), request.ticket()) > 0;
 }
 
 inline Error gave_up(const StreamName& name, const std::optional<Error>& last) {

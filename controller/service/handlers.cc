@@ -3,87 +3,54 @@
 
 #include <google/protobuf/stubs/logging.h>
 
-#include <utility>
-
 #include "controller/service/table_service.h"
-#include "proto/controller/copy_calls.h"
-#include "proto/controller/methods.h"
-#include "proto/controller/topic_calls.h"
+#include "proto/controller/typed_calls.h"
 #include "proto/records/copy_calls.pb.h"
+#include "proto/records/overview.pb.h"
 #include "proto/records/topic_calls.pb.h"
 
 namespace millrace::controller::service {
-
-namespace {
-
-template <class Calls, class Request, class Reply>
-rpc::Handler handler(const proto::ControllerMethod& row, Calls& service, Task<Result<Reply>> (Calls::*call)(Request)) {
-    // The access check parses the message that the row names, and must see what the handler sees.
-    MR_CHECK(row.request.empty() || Request::descriptor()->name() == row.request);
-    MR_CHECK(row.reply.empty() || Reply::descriptor()->name() == row.reply);
-    return [&service, call](rpc::Request request) -> Task<Result<std::string>> {
-        Request message;
-        const std::size_t size = request.body.size();
-        // Free the raw bytes after parsing, because the call may run for minutes.
-        if (!message.ParseFromString(std::exchange(request.body, {}))) {
-            co_return Error{ErrorCode::kInvalidArgument, request.method + " needs a " + Request::descriptor()->name() +
-                                                             ", which these " + std::to_string(size) +
-                                                             " bytes are not"};
-        }
-        Result<Reply> reply = co_await (service.*call)(std::move(message));
-        // The call will fail until there is space, so use a status that clients do not take for a transient error.
-        if (!reply && reply.error().is(ErrorCode::kNoSpace) && reply.error().fate() == Fate::kNotApplied) {
-            co_return Error{ErrorCode::kFailedPrecondition, reply.error().detail()};
-        }
-        MR_CO_TRY_VOID(reply);
-        co_return reply->SerializeAsString();
-    };
-}
-
-}  // namespace
 
 std::map<std::string, rpc::Handler> handlers(Service& service) {
     // Parsing rejects invalid UTF-8 like any malformed message. Protobuf would also log each case to stderr, which
     // would let any client fill the disk.
     google::protobuf::SetLogHandler(nullptr);
     std::map<std::string, rpc::Handler> all;
-    const auto add = [&](proto::Listed name, auto call) {
-        all.emplace(name.row.path(), handler(name.row, service, call));
-    };
-    add("getControllerServerList", &Service::get_controller_server_list);
-    add("getDelegationToken", &Service::get_delegation_token);
-    add("createScope", &Service::create_scope);
-    add("deleteScope", &Service::delete_scope);
-    add("checkScopeExists", &Service::check_scope_exists);
-    add("listScopes", &Service::list_scopes);
-    add("listStreamsInScope", &Service::list_streams_in_scope);
-    add("listStreamsInScopeForTag", &Service::list_streams_in_scope_for_tag);
-    add("createStream", &Service::create_stream);
-    add("updateStream", &Service::update_stream);
-    add("truncateStream", &Service::truncate_stream);
-    add("sealStream", &Service::seal_stream);
-    add("deleteStream", &Service::delete_stream);
-    add("checkStreamExists", &Service::check_stream_exists);
-    add("createReaderGroup", &Service::create_reader_group);
-    add("getReaderGroupConfig", &Service::get_reader_group_config);
-    add("updateReaderGroup", &Service::update_reader_group);
-    add("deleteReaderGroup", &Service::delete_reader_group);
-    add("listSubscribers", &Service::list_subscribers);
-    add("updateSubscriberStreamCut", &Service::update_subscriber_stream_cut);
-    add("noteTimestampFromWriter", &Service::note_timestamp);
-    add("removeWriter", &Service::remove_writer);
-    add("getStreamConfiguration", &Service::get_stream_configuration);
-    add("getCurrentSegments", &Service::get_current_segments);
-    add("getEpochSegments", &Service::get_epoch_segments);
-    add("getSegments", &Service::get_segments);
-    add("getSegmentsImmediatlyFollowing", &Service::get_successors);
-    add("getSegmentsImmediatelyFollowing", &Service::get_successors);
-    add("getSegmentsBetween", &Service::get_segments_between);
-    add("getURI", &Service::get_uri);
-    add("isSegmentValid", &Service::is_segment_valid);
-    add("isStreamCutValid", &Service::is_stream_cut_valid);
-    add("scale", &Service::scale);
-    add("checkScale", &Service::check_scale);
+    const auto add = [&](const auto& call, auto method) { proto::serve(all, call, service, method); };
+    add(proto::kGetControllerServerListMethod, &Service::get_controller_server_list);
+    add(proto::kGetDelegationTokenMethod, &Service::get_delegation_token);
+    add(proto::kCreateScopeMethod, &Service::create_scope);
+    add(proto::kDeleteScopeMethod, &Service::delete_scope);
+    add(proto::kCheckScopeExistsMethod, &Service::check_scope_exists);
+    add(proto::kListScopesMethod, &Service::list_scopes);
+    add(proto::kListStreamsInScopeMethod, &Service::list_streams_in_scope);
+    add(proto::kListStreamsInScopeForTagMethod, &Service::list_streams_in_scope_for_tag);
+    add(proto::kCreateStreamMethod, &Service::create_stream);
+    add(proto::kUpdateStreamMethod, &Service::update_stream);
+    add(proto::kTruncateStreamMethod, &Service::truncate_stream);
+    add(proto::kSealStreamMethod, &Service::seal_stream);
+    add(proto::kDeleteStreamMethod, &Service::delete_stream);
+    add(proto::kCheckStreamExistsMethod, &Service::check_stream_exists);
+    add(proto::kCreateReaderGroupMethod, &Service::create_reader_group);
+    add(proto::kGetReaderGroupConfigMethod, &Service::get_reader_group_config);
+    add(proto::kUpdateReaderGroupMethod, &Service::update_reader_group);
+    add(proto::kDeleteReaderGroupMethod, &Service::delete_reader_group);
+    add(proto::kListSubscribersMethod, &Service::list_subscribers);
+    add(proto::kUpdateSubscriberStreamCutMethod, &Service::update_subscriber_stream_cut);
+    add(proto::kNoteTimestampFromWriterMethod, &Service::note_timestamp);
+    add(proto::kRemoveWriterMethod, &Service::remove_writer);
+    add(proto::kGetStreamConfigurationMethod, &Service::get_stream_configuration);
+    add(proto::kGetCurrentSegmentsMethod, &Service::get_current_segments);
+    add(proto::kGetEpochSegmentsMethod, &Service::get_epoch_segments);
+    add(proto::kGetSegmentsMethod, &Service::get_segments);
+    add(proto::kGetSegmentsImmediatlyFollowingMethod, &Service::get_successors);
+    add(proto::kGetSegmentsImmediatelyFollowingMethod, &Service::get_successors);
+    add(proto::kGetSegmentsBetweenMethod, &Service::get_segments_between);
+    add(proto::kGetUriMethod, &Service::get_uri);
+    add(proto::kIsSegmentValidMethod, &Service::is_segment_valid);
+    add(proto::kIsStreamCutValidMethod, &Service::is_stream_cut_valid);
+    add(proto::kScaleMethod, &Service::scale);
+    add(proto::kCheckScaleMethod, &Service::check_scale);
     add(proto::kCreateCopyMethod, &Service::create_copy);
     add(proto::kDescribeCopyMethod, &Service::describe_copy);
     add(proto::kChangeCopyMethod, &Service::change_copy);
@@ -103,15 +70,13 @@ std::map<std::string, rpc::Handler> handlers(Service& service) {
 std::map<std::string, rpc::Handler> handlers(tables::TableService& service) {
     using tables::TableService;
     std::map<std::string, rpc::Handler> all;
-    const auto add = [&](proto::Listed name, auto call) {
-        all.emplace(name.row.path(), handler(name.row, service, call));
-    };
-    add("createKeyValueTable", &TableService::create);
-    add("getCurrentSegmentsKeyValueTable", &TableService::current_segments);
-    add("listKeyValueTablesInScope", &TableService::list);
-    add("getKeyValueTableConfiguration", &TableService::configuration);
-    add("deleteKeyValueTable", &TableService::remove);
-    add("deleteScopeRecursive", &TableService::delete_scope_recursive);
+    const auto add = [&](const auto& call, auto method) { proto::serve(all, call, service, method); };
+    add(proto::kCreateKeyValueTableMethod, &TableService::create);
+    add(proto::kGetCurrentSegmentsKeyValueTableMethod, &TableService::current_segments);
+    add(proto::kListKeyValueTablesInScopeMethod, &TableService::list);
+    add(proto::kGetKeyValueTableConfigurationMethod, &TableService::configuration);
+    add(proto::kDeleteKeyValueTableMethod, &TableService::remove);
+    add(proto::kDeleteScopeRecursiveMethod, &TableService::delete_scope_recursive);
     return all;
 }
 

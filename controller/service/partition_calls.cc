@@ -319,8 +319,7 @@ Task<Result<records::Topic>> Service::truncate_topic(records::TopicRequest reque
         MR_CO_TRY_VOID(store::check_truncatable(stream->record));
         if (busy(stream->record)) co_return Decision::wait();
         if (request.has_cut() && !request.cut().is_tail()) {
-            MR_CO_TRY(const pb::UpdateStreamStatus done,
-                      co_await truncate_at(name, proto::ticket_of(request), request.cut()));
+            MR_CO_TRY(const pb::UpdateStreamStatus done, co_await truncate_at(name, request.ticket(), request.cut()));
             reply = to_topic(stream->record);
             if (done.status() == pb::UpdateStreamStatus::SUCCESS) co_return Decision::done();
             co_return Error{

@@ -10,7 +10,6 @@
 #include "controller/store/prelude.h"
 #include "controller/testing/audit.h"
 #include "controller/testing/retention_rounds.h"
-#include "proto/controller/refusal_reason.h"
 #include "tests/sim/scoped_mutant.h"
 #include "tests/sim/seeded_test.h"
 
@@ -47,7 +46,7 @@ protected:
         return cluster_.ask(&Service::describe_topic, request);
     }
     std::string refusal(std::size_t place, std::size_t count, std::size_t parts) {
-        return proto::refusal_reason(rescale(cluster_, kElastic, place, count, parts));
+        return rescale(cluster_, kElastic, place, count, parts).refusal_reason();
     }
     std::vector<stream::Segment> now() { return current_segments(cluster_, kElastic); }
     std::vector<KeyRange> ranges() {
@@ -263,18 +262,18 @@ TEST_F(Partitions, OfAWideStreamJoinItsSegmentsAndKeepItsRetention) {
 TEST_F(Partitions, ThatAreUnderWayShowInTheStreamsConfiguration) {
     make_stream(1);
     const auto config = [this] { return cluster_.ask(&Service::get_stream_configuration, Cluster::info(kElastic)); };
-    EXPECT_EQ(proto::coming_topic_name(config()), "");
+    EXPECT_EQ(config().coming_topic_name(), "");
     cluster_.segments.unsealable.insert(segment_name(kElastic, now()[0].id));
     const TopicRequest request = partition_request("t", 1);
     cluster_.begin([&](Service& service) -> Task<void> { (void)co_await service.partition_topic(request); });
     cluster_.world().run_for(std::chrono::seconds{2});
-    EXPECT_EQ(proto::coming_topic_name(config()), "t");
-    EXPECT_EQ(proto::topic_name(config()), "");
+    EXPECT_EQ(config().coming_topic_name(), "t");
+    EXPECT_EQ(config().topic_name(), "");
     cluster_.segments.unsealable.clear();
     ASSERT_TRUE(cluster_.run_until([this] { return cluster_.ended(); }));
     ASSERT_TRUE(cluster_.settle());
-    EXPECT_EQ(proto::coming_topic_name(config()), "");
-    EXPECT_EQ(proto::topic_name(config()), "t");
+    EXPECT_EQ(config().coming_topic_name(), "");
+    EXPECT_EQ(config().topic_name(), "t");
 }
 
 TEST_F(Partitions, AreRefusedToByteStreamsAndWithoutConsent) {

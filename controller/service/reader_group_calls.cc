@@ -11,7 +11,6 @@
 #include "controller/service/uuid.h"
 #include "controller/store/records.h"
 #include "controller/stream/companions.h"
-#include "proto/controller/group_owner.h"
 
 namespace millrace::controller::service {
 
@@ -135,7 +134,7 @@ Task<Result<pb::CreateReaderGroupResponse>> Service::create_reader_group(pb::Rea
     records::ConfigRecord state_config;
     state_config.set_min_segments(1);
     state_config.set_rollover_bytes(kStateRolloverBytes);
-    const StreamRecord new_state = new_stream(state_config, proto::ticket_of(request));
+    const StreamRecord new_state = new_stream(state_config, request.ticket());
     const StreamName state_name = stream::state_of(name);
 
     const Deadline deadline = workflow_deadline();
@@ -154,10 +153,10 @@ Task<Result<pb::CreateReaderGroupResponse>> Service::create_reader_group(pb::Rea
             reply.set_status(pb::CreateReaderGroupResponse::SUCCESS);
             co_return reply;
         }
-        if (state && proto::is_after(state->created.number(), proto::ticket_of(request)))
+        if (state && proto::is_after(state->created.number(), request.ticket()))
             co_return proto::outdated_ticket(Fate::kUnknown);
         // A state stream without a group belongs to the readers of an old client, and not to whoever adopts it.
-        record.set_owner(state ? "" : proto::group_owner(request).value_or(""));
+        record.set_owner(state ? "" : request.owner());
         Result<void> made = ok();
         if (state)
             made = co_await store_.adopt_reader_group(name, record, std::move(*state));
@@ -188,7 +187,7 @@ Task<Result<pb::ReaderGroupConfigResponse>> Service::get_reader_group_config(pb:
     if (!group && !group.error().is(ErrorCode::kNotFound)) co_return group.error();
     if (group) {
         MR_CO_TRY(*reply.mutable_config(), from_group(name, group->record));
-        if (proto::group_owner(request)) proto::set_group_owner(reply, group->record.owner());
+        if (request.has_owner()) reply.set_owner(group->record.owner());
     }
     reply.set_status(group ? pb::ReaderGroupConfigResponse::SUCCESS : pb::ReaderGroupConfigResponse::RG_NOT_FOUND);
     co_return reply;
@@ -225,7 +224,7 @@ Task<Result<pb::UpdateReaderGroupResponse>> Service::update_reader_group(pb::Rea
             co_return answer(pb::UpdateReaderGroupResponse::INVALID_CONFIG, request.generation());
         }
         // The caller keeps positions that a reader's bookmark may have passed since; see Bookmarks::announce().
-        if (proto::is_after(group->changed.number(), proto::ticket_of(request)))
+        if (proto::is_after(group->changed.number(), request.ticket()))
             co_return proto::outdated_ticket(Fate::kNotApplied);
         ReaderGroupRecord now = group->record;
         *now.mutable_config() = config;
@@ -267,8 +266,7 @@ Task<Result<pb::DeleteReaderGroupStatus>> Service::delete_reader_group(pb::Reade
         Result<store::StoredReaderGroup> group = co_await store_.reader_group(name);
         if (!group && !group.error().is(ErrorCode::kNotFound)) co_return std::move(group).error();
         // A mirror gives a group's copy the id of its source, so the id alone does not exclude a later group.
-        if (!group || group->record.id() != *id ||
-            proto::is_after(group->created.number(), proto::ticket_of(request))) {
+        if (!group || group->record.id() != *id || proto::is_after(group->created.number(), request.ticket())) {
             co_return answer(begun ? pb::DeleteReaderGroupStatus::SUCCESS : pb::DeleteReaderGroupStatus::RG_NOT_FOUND);
         }
         if (!state) {

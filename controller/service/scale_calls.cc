@@ -12,7 +12,6 @@
 #include "controller/store/partitions.h"
 #include "controller/store/records.h"
 #include "controller/stream/scale_rules.h"
-#include "proto/controller/refusal_reason.h"
 
 namespace millrace::controller::service {
 
@@ -53,7 +52,7 @@ Task<Result<pb::ScaleResponse>> Service::scale(pb::ScaleRequest request) {
     };
     const auto refused = [&](pb::ScaleResponse::ScaleStreamStatus status, std::int32_t epoch, const std::string& why) {
         MR_LOG_INFO("scale refused", {"stream", name.to_string()}, {"reason", why});
-        proto::set_refusal_reason(reply, why);
+        reply.set_refusal_reason(why);
         reply.set_status(status);
         reply.set_epoch(epoch);
         return Decision::done();
@@ -65,7 +64,7 @@ Task<Result<pb::ScaleResponse>> Service::scale(pb::ScaleRequest request) {
         const auto epoch = static_cast<std::int32_t>(record.current().epoch());
         // The stream leaves the epoch of the youngest sealed segment no later than this scale ends.
         if (has_change_of(record, request) && !wanted.sealed.empty()) {
-            const bool runs = record.has_scale() && *record.tickets().rbegin() == proto::ticket_of(request);
+            const bool runs = record.has_scale() && *record.tickets().rbegin() == request.ticket();
             const SegmentId youngest{std::ranges::max(request.sealedsegments())};
             co_return started(runs ? epoch : youngest.epoch().number(), {});
         }

@@ -6,8 +6,6 @@
 #include <algorithm>
 
 #include "common/telemetry/log.h"
-#include "proto/controller/create_id.h"
-#include "proto/controller/kafka_groups.h"
 
 namespace millrace::controller::service {
 
@@ -34,9 +32,9 @@ Task<Result<pb::CreateScopeStatus>> Service::create_scope(pb::ScopeInfo request)
     records::ScopeRecord record;
     record.set_created_ms(now_ms());
     record.set_nonce(runtime_.random.next());
-    const std::uint64_t id = proto::create_id(request);
+    const std::uint64_t id = request.create_id();
     record.set_request(id);
-    const Result<void> created = co_await store_.create_scope(request.scope(), record, proto::ticket_of(request));
+    const Result<void> created = co_await store_.create_scope(request.scope(), record, request.ticket());
     if (!created && !created.error().is(ErrorCode::kAlreadyExists)) co_return created.error();
     bool is_own = created.ok();
     if (!created && id != 0) {
@@ -55,7 +53,7 @@ Task<Result<pb::DeleteScopeStatus>> Service::delete_scope(pb::ScopeInfo request)
         reply.set_status(pb::DeleteScopeStatus::SCOPE_NOT_FOUND);
         co_return reply;
     }
-    const proto::Ticket ticket = proto::ticket_of(request);
+    const proto::Ticket ticket = request.ticket();
     const Result<void> deleted = co_await (remove_scope_ ? remove_scope_(request.scope(), ticket, workflow_deadline())
                                                          : store_.delete_scope(request.scope(), ticket));
     if (deleted) {
@@ -78,7 +76,7 @@ Task<Result<pb::ExistsResponse>> Service::check_scope_exists(pb::ScopeInfo reque
     const Result<records::ScopeRecord> scope = co_await store_.scope(request.scope(), &is_marked);
     if (!scope && !scope.error().is(ErrorCode::kNotFound)) co_return scope.error();
     reply.set_exists(scope.ok());
-    if (is_marked) reply.GetReflection()->MutableUnknownFields(&reply)->AddFixed64(proto::kScopeDeletingField, 1);
+    reply.set_deleting(is_marked ? 1 : 0);
     co_return reply;
 }
 

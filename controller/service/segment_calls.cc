@@ -8,7 +8,6 @@
 #include "controller/store/cuts.h"
 #include "controller/store/records.h"
 #include "controller/time/seek.h"
-#include "proto/controller/segment_facts.h"
 
 namespace millrace::controller::service {
 
@@ -104,9 +103,9 @@ Task<Result<pb::SuccessorResponse>> Service::get_successors(pb::SegmentId reques
         *entry.mutable_segment() = to_range(name, successor.segment);
         for (const SegmentId id : successor.predecessors) entry.add_value(id.value);
     }
-    if (proto::added_decimal(request, proto::kSegmentEndField)) {
+    if (request.has_segment_end()) {
         MR_CO_TRY(const auto end, co_await store_.noted_end(name, SegmentId{request.segmentid()}));
-        if (end) proto::add_decimal(reply, proto::kSegmentEndField, *end);
+        if (end) reply.set_segment_end(std::to_string(*end));
     }
     co_return reply;
 }

@@ -21,6 +21,7 @@
 namespace millrace::records {
 class Copy;
 class CopyRequest;
+class NoFields;
 class PreludeSegments;
 class ProducerIds;
 class Topic;
@@ -78,9 +79,9 @@ public:
     Task<Result<records::Topic>> truncate_topic(records::TopicRequest request);
     Task<Result<records::Topic>> delete_topic(records::TopicRequest request);
     Task<Result<records::Topics>> list_topics(records::TopicsRequest request);
-    // These two have no request, and fill in an empty reply.
+    // Turns the request into its reply.
     Task<Result<records::TopicsVersion>> topics_version(records::TopicsVersion reply);
-    Task<Result<records::ProducerIds>> take_producer_ids(records::ProducerIds reply);
+    Task<Result<records::ProducerIds>> take_producer_ids(records::NoFields request);
 
     Task<Result<pb::CreateReaderGroupResponse>> create_reader_group(pb::ReaderGroupConfiguration request);
     Task<Result<pb::ReaderGroupConfigResponse>> get_reader_group_config(pb::ReaderGroupInfo request);

@@ -11,10 +11,7 @@
 #include "controller/store/topic_limits.h"
 #include "controller/store/topics.h"
 #include "controller/stream/companions.h"
-#include "proto/controller/copy_calls.h"
-#include "proto/controller/create_id.h"
-#include "proto/controller/histories.h"
-#include "proto/controller/refusal_reason.h"
+#include "proto/controller/added_fields.h"
 
 namespace millrace::controller::service {
 
@@ -46,8 +43,8 @@ Task<Result<pb::CreateStreamStatus>> Service::create_stream(pb::StreamConfig req
     }
 
     const Deadline deadline = workflow_deadline();
-    StreamRecord record = new_stream(config, proto::ticket_of(request));
-    const std::uint64_t id = proto::create_id(request);
+    StreamRecord record = new_stream(config, request.ticket());
+    const std::uint64_t id = request.create_id();
     record.set_request(id);
 
     std::optional<Error> last;
@@ -89,7 +86,7 @@ namespace {
 bool is_in_force(const StreamName& name, const records::ConfigRecord& config, const std::string& serialized) {
     pb::StreamConfig expected;
     if (!expected.ParseFromString(serialized)) return false;
-    expected.DiscardUnknownFields();
+    proto::clear_added_fields(expected);
     *expected.mutable_streaminfo() = to_info(name);
     return expected.SerializeAsString() == from_config(name, config).SerializeAsString();
 }
@@ -111,7 +108,7 @@ Task<Result<pb::UpdateStreamStatus>> Service::update_stream(pb::StreamConfig req
     MR_CO_TRY(const records::ConfigRecord config, to_config(request));
     const auto segments = static_cast<std::size_t>(config.min_segments());
     if (segments > max_segments(name)) co_return Error{ErrorCode::kInvalidArgument, too_many(name, segments)};
-    const std::string expected = proto::added_text(request, proto::kExpectedConfigField);
+    const std::string& expected = request.expected_config();
 
     const Decide decide = [&](const Result<store::StoredStream>& stream) -> Task<Result<Decision>> {
         if (!stream) co_return answer(pb::UpdateStreamStatus::STREAM_NOT_FOUND);
@@ -247,20 +244,15 @@ Task<Result<pb::StreamConfig>> Service::get_stream_configuration(pb::StreamInfo 
     MR_CO_TRY(const StreamName name, to_name(request));
     MR_CO_TRY(const store::StoredStream stream, co_await existing(name));
     pb::StreamConfig reply = from_config(name, stream.record.config());
-    if (stream.record.has_topic()) proto::set_topic_name(reply, stream.record.topic().name());
+    if (stream.record.has_topic()) reply.set_topic_name(stream.record.topic().name());
     if (!stream.record.has_topic() && stream.record.has_partitioning())
-        proto::set_coming_topic_name(reply, stream.record.partitioning().topic().name());
-    if (const std::string routing = serialized_routing(stream.record); !routing.empty())
-        reply.GetReflection()->MutableUnknownFields(&reply)->AddLengthDelimited(proto::kTopicRoutingField, routing);
-    if (stream.record.has_copy()) {
-        reply.GetReflection()->MutableUnknownFields(&reply)->AddLengthDelimited(proto::kCopyOfField,
-                                                                                stream.record.copied_from());
-    }
-    if (proto::find_added_text(request, proto::kHistoriesField)) {
+        reply.set_coming_topic_name(stream.record.partitioning().topic().name());
+    reply.set_topic_routing(serialized_routing(stream.record));
+    if (stream.record.has_copy()) reply.set_copy_of(stream.record.copied_from());
+    if (request.has_histories()) {
         records::Histories histories = store::histories_of(stream.record);
         histories.set_inherits(store::follows_source(stream.record));
-        reply.GetReflection()->MutableUnknownFields(&reply)->AddLengthDelimited(proto::kHistoriesField,
-                                                                                histories.SerializeAsString());
+        reply.set_histories(histories.SerializeAsString());
     }
     co_return reply;
 }

@@ -2,8 +2,6 @@
 #include "controller/service/table_service.h"
 
 #include "controller/service/service.h"
-#include "proto/controller/create_id.h"
-#include "proto/controller/table_group.h"
 
 namespace millrace::controller::tables {
 
@@ -14,6 +12,13 @@ Reply with_status(typename Reply::Status status) {
     Reply reply;
     reply.set_status(status);
     return reply;
+}
+
+Error owned_table(const std::string& table, const std::string& group) {
+    return {ErrorCode::kFailedPrecondition,
+            "table " + table + " holds the states of group " + group +
+                ". Delete the group first, or empty the table with `millrace group reset " + group +
+                " --to head --state clear`"};
 }
 
 bool can_exist(const pb::KeyValueTableInfo& info) {
@@ -38,10 +43,10 @@ Task<Result<pb::CreateKeyValueTableStatus>> TableService::create(pb::KeyValueTab
     config.set_primary_key_bytes(request.primarykeylength());
     config.set_secondary_key_bytes(request.secondarykeylength());
     config.set_rollover_bytes(request.rolloversizebytes());
-    config.set_request(proto::create_id(request));
+    config.set_request(request.create_id());
     MR_CO_TRY_VOID(check_config(config));
     const Result<bool> created =
-        co_await lifecycle_.create({request.scope(), request.kvtname()}, config, proto::ticket_of(request), deadline());
+        co_await lifecycle_.create({request.scope(), request.kvtname()}, config, request.ticket(), deadline());
     if (created) co_return with_status<Reply>(*created ? Reply::SUCCESS : Reply::TABLE_EXISTS);
     if (created.error().is(ErrorCode::kNotFound)) co_return with_status<Reply>(Reply::SCOPE_NOT_FOUND);
     co_return created.error();
@@ -86,7 +91,7 @@ Task<Result<pb::KeyValueTableConfigResponse>> TableService::configuration(pb::Ke
     // Every client asks for this when it opens a table. So no way of deleting a group needs a step that frees it.
     if (table->record.guarded() && !is_owned)
         MR_CO_TRY_VOID(co_await lifecycle_.release(table->name, table->record.owner().id(), deadline()));
-    if (table->record.has_owner()) proto::set_table_group(reply, is_owned ? owner_of(*table) : "");
+    if (table->record.has_owner()) reply.set_group(is_owned ? owner_of(*table) : "");
     pb::KeyValueTableConfig& config = *reply.mutable_config();
     config.set_scope(request.scope());
     config.set_kvtname(request.kvtname());
@@ -102,17 +107,17 @@ Task<Result<pb::DeleteKVTableStatus>> TableService::remove(pb::KeyValueTableInfo
     if (!can_exist(request)) co_return with_status<Reply>(Reply::TABLE_NOT_FOUND);
     // Unlike find(), this does not wait: a user must be able to delete a table whose creation is stuck.
     MR_CO_TRY(const auto table, co_await store_.load({request.scope(), request.kvtname()}));
-    if (!table || proto::is_after(table->created.number(), proto::ticket_of(request)))
+    if (!table || proto::is_after(table->created.number(), request.ticket()))
         co_return with_status<Reply>(Reply::TABLE_NOT_FOUND);
     MR_CO_TRY(const bool is_owned, co_await store_.is_owned(*table));
-    if (is_owned) co_return proto::owned_table(table->name.to_string(), owner_of(*table));
+    if (is_owned) co_return owned_table(table->name.to_string(), owner_of(*table));
     MR_CO_TRY_VOID(co_await lifecycle_.remove(*table, deadline()));
     co_return with_status<Reply>(Reply::SUCCESS);
 }
 
 Task<Result<pb::DeleteScopeStatus>> TableService::delete_scope_recursive(pb::ScopeInfo request) {
     if (check_internal_name("scope", request.scope())) {
-        MR_CO_TRY_VOID(co_await scopes_.remove(request.scope(), proto::ticket_of(request), deadline()));
+        MR_CO_TRY_VOID(co_await scopes_.remove(request.scope(), request.ticket(), deadline()));
     }
     co_return with_status<pb::DeleteScopeStatus>(pb::DeleteScopeStatus::SUCCESS);
 }

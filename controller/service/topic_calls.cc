@@ -18,6 +18,7 @@
 #include "controller/store/records.h"
 #include "controller/store/topic_limits.h"
 #include "controller/store/topics.h"
+#include "proto/records/overview.pb.h"
 #include "proto/records/topic_calls.pb.h"
 
 namespace millrace::controller::service {
@@ -238,13 +239,13 @@ records::Topic to_topic(const StreamRecord& record) {
 }
 
 Once once_for_topic(const TopicRequest& request, records::Topic& reply) {
-    return {proto::ticket_of(request), [&reply](const StreamRecord& record) { reply = to_topic(record); }};
+    return {request.ticket(), [&reply](const StreamRecord& record) { reply = to_topic(record); }};
 }
 
 Task<Result<records::Topic>> Service::create_topic(TopicRequest request) {
     MR_CO_TRY(const StreamName name, stream_in(request));
     request.clear_by_stream();
-    StreamRecord record = new_stream({}, proto::ticket_of(request));
+    StreamRecord record = new_stream({}, request.ticket());
     records::TopicRecord& topic = *record.mutable_topic();
     topic.set_version(store::kTopicVersion);
     topic.set_name(request.topic());
@@ -441,8 +442,9 @@ Task<Result<records::TopicsVersion>> Service::topics_version(records::TopicsVers
     co_return reply;
 }
 
-Task<Result<records::ProducerIds>> Service::take_producer_ids(records::ProducerIds reply) {
+Task<Result<records::ProducerIds>> Service::take_producer_ids(records::NoFields) {
     MR_CO_TRY(const auto block, co_await store_.take_producer_ids(now_ms() * 1000));
+    records::ProducerIds reply;
     reply.set_first(block.first);
     reply.set_count(block.second);
     co_return reply;

@@ -8,7 +8,7 @@
 
 #include "controller/testing/audit.h"
 #include "controller/testing/retention_rounds.h"
-#include "proto/controller/refusal_reason.h"
+#include "proto/records/overview.pb.h"
 #include "tests/sim/scoped_mutant.h"
 
 namespace millrace::controller {
@@ -106,7 +106,7 @@ TEST_F(Topics, TellTheStoresTheirPartitions) {
         containers.insert(container_of(segment_name(name_, spec.first_segment), 16));
     }
     EXPECT_EQ(containers.size(), 16u);
-    EXPECT_EQ(proto::topic_name(cluster_.ask(&Service::get_stream_configuration, Cluster::info(name_))), "a_b");
+    EXPECT_EQ(cluster_.ask(&Service::get_stream_configuration, Cluster::info(name_)).topic_name(), "a_b");
 
     cluster_.ask(&Service::delete_topic, topic_request("a_b"));
     const records::Topic again = make(1);
@@ -164,7 +164,7 @@ TEST_F(Topics, DoNotScaleIfTheyAreCompacted) {
     const std::int64_t first = make(2, {{"cleanup.policy", "compact"}}).partitions(0).first_segment();
     const pb::ScaleResponse scaled = cluster_.scale(name_, {first}, {{0, 0.25}, {0.25, 0.5}}).value();
     EXPECT_EQ(scaled.status(), pb::ScaleResponse::FAILURE);
-    EXPECT_THAT(proto::refusal_reason(scaled), HasSubstr("is compacted"));
+    EXPECT_THAT(scaled.refusal_reason(), HasSubstr("is compacted"));
     expect_error(&Service::update_stream, Cluster::config(name_, 3), ErrorCode::kInvalidArgument, "does not scale");
     pb::StreamConfig by_rate = Cluster::config(name_, 2);
     by_rate.mutable_scalingpolicy()->set_scaletype(pb::ScalingPolicy::BY_RATE_IN_EVENTS_PER_SEC);

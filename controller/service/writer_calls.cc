@@ -48,7 +48,7 @@ Task<Result<pb::TimestampResponse>> Service::note_timestamp(pb::TimestampFromWri
     *note.mutable_position() = to_cut(request.position().cut());
     if (!is_possible(note.position(), stream->record)) co_return answer(pb::TimestampResponse::INVALID_POSITION);
 
-    const proto::Ticket ticket = proto::ticket_of(request);
+    const proto::Ticket ticket = request.ticket();
     for (int attempt = 0; attempt < kStreamAttempts; ++attempt) {
         MR_CO_TRY(store::StoredWriter writer, co_await store_.writer(name, request.writer()));
         if (writer.record.removed() && proto::is_after(writer.changed.number(), ticket))
@@ -86,7 +86,7 @@ Task<Result<pb::RemoveWriterResponse>> Service::remove_writer(pb::RemoveWriterRe
     MR_CO_TRY(const StreamName name, to_name(request.stream()));
     const Result<store::StoredStream> stream = co_await store_.load(name);
     if (!stream && !stream.error().is(ErrorCode::kNotFound)) co_return stream.error();
-    const proto::Ticket ticket = proto::ticket_of(request);
+    const proto::Ticket ticket = request.ticket();
     if (!stream || proto::is_after(stream->created.number(), ticket))
         co_return answer(pb::RemoveWriterResponse::STREAM_DOES_NOT_EXIST);
     for (int attempt = 0; attempt < kStreamAttempts; ++attempt) {

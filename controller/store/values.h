@@ -18,7 +18,8 @@ inline constexpr std::uint32_t kRecordVersion = 1;
 template <class Record>
 Result<Record> parsed(const std::string& path, const std::string& value) {
     Record record;
-    if (!record.ParseFromString(value)) return Error{ErrorCode::kCorrupt, kRecordAt + path + " cannot be read"};
+    if (!record.ParseFromString(value))
+        return Error{ErrorCode::kCorrupt, kRecordAt + path + " cannot be read"}.because(ErrorReason::kDamagedRecord);
     if (record.version() > kRecordVersion) {
         return Error{ErrorCode::kUnsupported, kRecordAt + path + " has version " + std::to_string(record.version()) +
                                                   kThisOneKnows + std::to_string(kRecordVersion)};

@@ -9,7 +9,6 @@
 #include "controller/service/table_service.h"
 #include "controller/service/uuid.h"
 #include "controller/testing/cluster.h"
-#include "proto/controller/table_group.h"
 
 namespace millrace::controller::tables {
 namespace {
@@ -302,7 +301,10 @@ TEST_F(TableCalls, AScopeWithATableIsNotEmpty) {
 TEST_F(TableCalls, StatesBelongToTheirGroupUntilItIsDeleted) {
     const records::TableOwner first = owner("g");
     const records::TableOwner second = owner("h");
-    const auto group_of_table = [&] { return proto::table_group(run(b.tables.configuration(named())).value()); };
+    const auto group_of_table = [&] {
+        const auto reply = run(b.tables.configuration(named())).value();
+        return reply.has_group() ? std::optional{reply.group()} : std::nullopt;
+    };
     run(claim(a, first)).value();
     EXPECT_EQ(guarded(), 4);
     EXPECT_EQ(group_of_table(), "s/g");

@@ -3,9 +3,8 @@
 
 #include <limits>
 
-#include "proto/controller/methods.h"
-
 #include "common/base/transient.h"
+#include "proto/controller/typed_calls.h"
 #include "proto/records/transaction_calls.pb.h"
 
 namespace millrace::controller::transactions {
@@ -34,7 +33,6 @@ pb::TxnStatus accepted_if(bool accepted) {
     return reply;
 }
 
-constexpr std::string_view kAllowMethod = "/millrace.Cluster/allowSegments";
 constexpr std::size_t kBatchedTransactionsMax = 64;
 constexpr int kAskedSegmentsMax = 1024;
 
@@ -46,7 +44,6 @@ Error bad_count(std::string_view what, std::size_t count) {
 
 // A CreateTxnResponse whose parents were serialized for an earlier call. Protobuf merges the two parts.
 struct CreateReply {
-    static const google::protobuf::Descriptor* descriptor() { return pb::CreateTxnResponse::descriptor(); }
     std::string SerializeAsString() const {  // NOLINT(readability-identifier-naming)
         return head.SerializeAsString() + parents->encoded;
     }
@@ -217,54 +214,52 @@ struct Call {
     }
 };
 
-template <class Request, class Reply>
+template <class Request, class Declared, class Reply>
 Task<Result<std::string>> handle(Transactions& transactions, std::chrono::milliseconds lease_max,
+                                 const proto::Call<Request, Declared>& row,
                                  Task<Result<Reply>> (Call::*method)(Request) const, rpc::Request request) {
-    Request message;
-    if (!message.ParseFromString(request.body))
-        co_return Error{ErrorCode::kInvalidArgument, request.method + " needs a " + Request::descriptor()->name()};
+    static_assert(
+        std::is_same_v<Reply,
+                       std::conditional_t<std::is_same_v<Declared, pb::CreateTxnResponse>, CreateReply, Declared>>);
+    MR_CO_TRY(Request message, proto::parse_request(row, request));
     MR_CO_TRY(const StreamName name, stream_of(message));
     if (auto forwarded = co_await transactions.router().forward(name, std::move(request)))
         co_return std::move(*forwarded);
     const Call call{name, transactions.of(name), lease_max};
     const Result<Reply> reply = co_await (call.*method)(std::move(message));
     if (reply) co_return reply->SerializeAsString();
-    // Clients retry a call that lost too many races, but not one that a full disk refuses.
+    // Clients retry a call that lost too many races.
     const Error& error = reply.error();
     if (error.is(ErrorCode::kVersionMismatch)) co_return Error{ErrorCode::kUnavailable, error.detail()};
-    if (error.is(ErrorCode::kNoSpace)) co_return Error{ErrorCode::kFailedPrecondition, error.detail()};
-    co_return error;
+    co_return proto::for_caller(error);
 }
 
 }  // namespace
 
 std::map<std::string, rpc::Handler> handlers(Transactions& transactions, std::chrono::milliseconds lease_max) {
     std::map<std::string, rpc::Handler> all;
-    const auto add = [&]<class Request, class Reply>(proto::Listed name,
-                                                     Task<Result<Reply>> (Call::*method)(Request) const) {
-        // The access check parses the message that the row names, and must see what the handler sees.
-        MR_CHECK(Request::descriptor()->name() == name.row.request || name.row.resource == proto::Resource::kNode);
-        MR_CHECK(Reply::descriptor()->name() == name.row.reply || name.row.service == proto::kOwnService);
-        all.emplace(name.row.path(), [&transactions, lease_max, method](rpc::Request request) {
-            return handle(transactions, lease_max, method, std::move(request));
+    const auto add = [&](const auto& row, auto method) {
+        all.emplace(row.path(), [&transactions, lease_max, &row, method](rpc::Request request) {
+            return handle(transactions, lease_max, row, method, std::move(request));
         });
     };
-    add("createTransaction", &Call::create);
-    add("pingTransaction", &Call::ping);
-    add("commitTransaction", &Call::commit);
-    add("abortTransaction", &Call::abort);
-    add("checkTransactionState", &Call::check);
-    add("listCompletedTransactions", &Call::list);
-    add("/millrace.Cluster/beginTransactions", &Call::begin_all);
-    add("/millrace.Cluster/commitTransactions", &Call::commit_all);
-    add("/millrace.Cluster/listTransactions", &Call::list_tagged);
-    add(kAllowMethod, &Call::allow);
-    constexpr proto::Listed kRefresh{kRefreshMethod};
-    all.emplace(kRefresh.row.path(), [&transactions](rpc::Request request) -> Task<Result<std::string>> {
-        MR_CO_TRY(const StreamName name, StreamName::parse(request.body));
-        transactions.of(name)->refresh();
-        co_return std::string{};
-    });
+    add(proto::kCreateTransactionMethod, &Call::create);
+    add(proto::kPingTransactionMethod, &Call::ping);
+    add(proto::kCommitTransactionMethod, &Call::commit);
+    add(proto::kAbortTransactionMethod, &Call::abort);
+    add(proto::kCheckTransactionStateMethod, &Call::check);
+    add(proto::kListCompletedTransactionsMethod, &Call::list);
+    add(proto::kBeginTransactionsMethod, &Call::begin_all);
+    add(proto::kCommitTransactionsMethod, &Call::commit_all);
+    add(proto::kListTransactionsMethod, &Call::list_tagged);
+    add(proto::kAllowSegmentsMethod, &Call::allow);
+    // The request is "scope/stream".
+    all.emplace(proto::kRefreshTransactionsMethod.path(),
+                [&transactions](rpc::Request request) -> Task<Result<std::string>> {
+                    MR_CO_TRY(const StreamName name, StreamName::parse(request.body));
+                    transactions.of(name)->refresh();
+                    co_return std::string{};
+                });
     return all;
 }
 
@@ -274,7 +269,8 @@ Task<std::optional<Result<std::vector<bool>>>> ask_holder(Router& router, Stream
     request.set_scope(name.scope);
     request.set_stream(name.stream);
     for (std::string& segment : segments) request.add_segments(std::move(segment));
-    const auto reply = co_await router.forward(name, {std::string{kAllowMethod}, request.SerializeAsString(), {}, {}});
+    const auto reply =
+        co_await router.forward(name, {std::string{proto::kAllowSegmentsMethod}, request.SerializeAsString(), {}, {}});
     if (!reply) co_return std::nullopt;
     using Allowed = Result<std::vector<bool>>;
     if (!*reply) co_return Allowed{reply->error()};

@@ -5,6 +5,7 @@
 #include "common/runtime/backoff.h"
 #include "controller/store/paths.h"
 #include "controller/transactions/roll.h"
+#include "proto/controller/methods.h"
 
 namespace millrace::controller::transactions {
 
@@ -94,7 +95,7 @@ Task<Result<bool>> Transactions::prepare_step(StreamName name, store::StoredStre
             }
             co_return true;
         }
-        const rpc::Request refresh{std::string{kRefreshMethod}, name.to_string(), {}, {}};
+        const rpc::Request refresh{std::string{proto::kRefreshTransactionsMethod}, name.to_string(), {}, {}};
         if (!co_await router_.forward(name, refresh)) of(name)->refresh();
         co_await pause(backoff.next());
     }
@@ -106,7 +107,7 @@ Task<Result<Transactions::Drain>> Transactions::drain(StreamName name, store::St
     if (!record || record->stream() != stream.record.nonce() || record->open_size() + record->committing_size() == 0)
         co_return Drain::kDone;
     // The coordinator then withdraws its spare transactions.
-    const rpc::Request refresh{std::string{kRefreshMethod}, name.to_string(), {}, {}};
+    const rpc::Request refresh{std::string{proto::kRefreshTransactionsMethod}, name.to_string(), {}, {}};
     if (!co_await router_.forward(name, refresh)) of(name)->refresh();
     const auto rolls = [&](const auto& one) { return one.epoch() != stream.record.current().reference_epoch(); };
     co_return std::ranges::any_of(record->committing(), rolls) ? Drain::kBlocked : Drain::kWaits;

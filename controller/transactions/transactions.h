@@ -12,10 +12,6 @@
 
 namespace millrace::controller::transactions {
 
-// A Millrace-specific RPC that notifies another controller of a change to a stream's record. The request is
-// "scope/stream".
-inline constexpr std::string_view kRefreshMethod = "/millrace.Cluster/refreshTransactions";
-
 class Transactions final : public workflow::Participant {
 public:
     Transactions(Runtime runtime, store::StreamStore& streams, workflow::Engine& engine, SegmentWork work,

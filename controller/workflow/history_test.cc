@@ -10,7 +10,6 @@
 #include "controller/testing/history_model.h"
 #include "controller/time/mark_log.h"
 #include "controller/workflow/tidying.h"
-#include "proto/controller/refusal_reason.h"
 #include "proto/records/transactions.pb.h"
 #include "tests/sim/scoped_mutant.h"
 #include "tests/sim/seeded_test.h"
@@ -40,7 +39,7 @@ struct AgedCluster : Cluster {
         const Result<pb::ScaleResponse> reply = scale(kAged, sealed, request.ranges);
         if (!reply) return reply.error().to_string();
         (void)rest();
-        return proto::refusal_reason(*reply);
+        return reply->refusal_reason();
     }
     void age(HistoryModel& model, int epochs) {
         for (int i = 0; i < epochs; ++i) {
@@ -375,7 +374,7 @@ TEST(HistoryLimits, AFullHistoryNamesTheWayOut) {
         record.set_first_epoch(static_cast<std::uint32_t>(first));
         record.mutable_current()->set_epoch(static_cast<std::uint32_t>(epoch));
         cluster.put_node(store::stream_path(kAged).node, store::stored(record));
-        return proto::refusal_reason(cluster.scale(kAged, {0}, {{0.0, 1.0}}).value());
+        return cluster.scale(kAged, {0}, {{0.0, 1.0}}).value().refusal_reason();
     };
     EXPECT_EQ(refusal(0, stream::kKeptEpochsMax - 1), "");
     EXPECT_THAT(refusal(0, stream::kKeptEpochsMax), HasSubstr("Truncate the stream"));

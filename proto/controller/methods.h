@@ -1,34 +1,58 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Lists the calls of the controller's protocol (docs/protocol/controller.md) with their messages and permissions.
-// This file needs no protobuf headers, so it is cheap to include. Constants; any thread.
+// Turns each row of calls.inc into a typed constant, such as kCreateTopicMethod. This file needs no protobuf headers,
+// so it is cheap to include. Constants; any thread.
 #pragma once
 
 #include <array>
 #include <cstdint>
+#include <span>
 #include <string>
 #include <string_view>
 
 #include "common/model/permission.h"
 
+// NOLINTBEGIN(bugprone-macro-parentheses)
+namespace io::pravega::controller::stream::api::grpc::v1 {
+#define MR_PRAVEGA_CALL(constant, name, Request, Reply, ...) \
+    class Request;                                           \
+    class Reply;
+#include "proto/controller/calls.inc"
+}  // namespace io::pravega::controller::stream::api::grpc::v1
+
+namespace millrace::records {
+#define MR_OWN_CALL(constant, name, Request, Reply, ...) \
+    class Request;                                       \
+    class Reply;
+#include "proto/controller/calls.inc"
+}  // namespace millrace::records
+// NOLINTEND(bugprone-macro-parentheses)
+
 namespace millrace::proto {
 
-inline constexpr std::string_view kControllerService = "io.pravega.controller.stream.api.grpc.v1.ControllerService";
-inline constexpr std::string_view kOwnService = "millrace.Cluster";
+namespace pravega = io::pravega::controller::stream::api::grpc::v1;
 
-// Returns the call's gRPC path: "/package.Service/<name>".
+inline constexpr std::string_view kControllerService = "io.pravega.controller.stream.api.grpc.v1.ControllerService";
+inline constexpr std::string_view kOwnPrefix = "/millrace.Cluster/";
+// A dry run has a path of its own, so that a server without dry runs refuses it instead of making the change.
+inline constexpr std::string_view kDryRunPrefix = "/millrace.DryRun/";
+
+// Returns the gRPC path of one of Pravega's calls: "/package.Service/<name>".
 inline std::string controller_method(std::string_view name) {
     std::string path = "/";
     path.append(kControllerService).append("/").append(name);
     return path;
 }
 
+inline bool is_dry_run(std::string_view path) { return path.starts_with(kDryRunPrefix); }
+
 // The kind of object on which the caller needs the permission. An internal stream counts as the object that it serves:
 // "_RGx" as the reader group x, "_MARKx" as the stream x, and "x_kvtable" as the table x.
 enum class Resource : std::uint8_t {
-    kNone,   // anybody may call, even without credentials
-    kLogin,  // any user may call
-    kNode,   // only another server may call
+    kNone,       // anybody may call, even without credentials
+    kLogin,      // any user may call
+    kNode,       // only another server may call
+    kByHandler,  // the guard never sees the call, because the permissions depend on a group's topics
     kRoot,
     kScope,
     kStream,
@@ -55,237 +79,81 @@ enum class Token : std::uint8_t {
     kReadUpdate,   // for writing, and for as much more as the caller may do
     kByOperation,  // for the request's accessOperation; "" if that is NONE
 };
-// Whether the log says which user made the call.
+// Why a delayed or repeated request does no harm (docs/protocol/controller.md, "Tickets").
+enum class Identity : std::uint8_t {
+    kReads,     // the call stores nothing
+    kTicket,    // a client takes a ticket before the call
+    kOwn,       // the request has another identity, which a comment in calls.inc names
+    kByAction,  // see group_actions.h
+};
+// Whether the call is an operator's change. The log then names its user, and the call has a dry run.
 enum class Log : std::uint8_t { kNo, kYes };
 
 struct ControllerMethod {
     std::string_view name;
+    std::string_view full_path;
     std::string_view request;  // names of messages
     std::string_view reply;
     Permission permission;
     Resource resource;
     Rule rule;
-    Token token;
-    Log log = Log::kNo;
-    std::string_view service = kControllerService;
+    Identity identity;
+    Log log;
+    Token token = Token::kNone;
 
-    std::string path() const { return std::string{"/"}.append(service).append("/").append(name); }
-    constexpr bool has_path(std::string_view path) const {
-        return path.size() == service.size() + name.size() + 2 && path.ends_with(name) && path[0] == '/' &&
-               path.substr(1).starts_with(service) && path[service.size() + 1] == '/';
+    std::string path() const { return std::string{full_path}; }
+    constexpr operator std::string_view() const { return full_path; }  // NOLINT(google-explicit-constructor)
+    friend constexpr bool operator==(const ControllerMethod& row, std::string_view path) {
+        return row.full_path == path;
     }
+    constexpr bool is_own() const { return full_path.starts_with(kOwnPrefix); }
+    constexpr bool has_dry_run() const { return log == Log::kYes; }
+    std::string dry_run_path() const { return std::string{kDryRunPrefix}.append(name); }
 };
 
-// Every call of the protocol has a row.
-inline constexpr std::array<ControllerMethod, 46> kControllerMethods = {{
-    {"getControllerServerList", "ServerRequest", "ServerResponse", Permission::kNone, Resource::kNone, Rule::kAlways,
-     Token::kNone},
-    {"createStream", "StreamConfig", "CreateStreamStatus", Permission::kReadUpdate, Resource::kScope,
-     Rule::kCreatesStream, Token::kNone, Log::kYes},
-    {"updateStream", "StreamConfig", "UpdateStreamStatus", Permission::kReadUpdate, Resource::kStream, Rule::kAlways,
-     Token::kNone, Log::kYes},
-    {"truncateStream", "StreamCut", "UpdateStreamStatus", Permission::kReadUpdate, Resource::kStream, Rule::kAlways,
-     Token::kNone, Log::kYes},
-    {"sealStream", "StreamInfo", "UpdateStreamStatus", Permission::kReadUpdate, Resource::kStream, Rule::kAlways,
-     Token::kNone, Log::kYes},
-    {"deleteStream", "StreamInfo", "DeleteStreamStatus", Permission::kReadUpdate, Resource::kStream, Rule::kAlways,
-     Token::kNone, Log::kYes},
-    {"getCurrentSegments", "StreamInfo", "SegmentRanges", Permission::kDescribe, Resource::kStream, Rule::kByOperation,
-     Token::kByOperation},
-    {"getEpochSegments", "GetEpochSegmentsRequest", "SegmentRanges", Permission::kDescribe, Resource::kStream,
-     Rule::kByOperation, Token::kByOperation},
-    {"getSegments", "GetSegmentsRequest", "SegmentsAtTime", Permission::kRead, Resource::kStream, Rule::kByOperation,
-     Token::kByOperation},
-    {"getSegmentsImmediatlyFollowing", "SegmentId", "SuccessorResponse", Permission::kDescribe, Resource::kStream,
-     Rule::kAlways, Token::kEmpty},
-    {"getSegmentsImmediatelyFollowing", "SegmentId", "SuccessorResponse", Permission::kDescribe, Resource::kStream,
-     Rule::kAlways, Token::kEmpty},
-    {"getSegmentsBetween", "StreamCutRange", "StreamCutRangeResponse", Permission::kRead, Resource::kStream,
-     Rule::kAlways, Token::kRead},
-    {"scale", "ScaleRequest", "ScaleResponse", Permission::kReadUpdate, Resource::kStream, Rule::kAlways, Token::kNone,
-     Log::kYes},
-    {"checkScale", "ScaleStatusRequest", "ScaleStatusResponse", Permission::kRead, Resource::kStream, Rule::kAlways,
-     Token::kNone},
-    {"getURI", "SegmentId", "NodeUri", Permission::kDescribe, Resource::kStream, Rule::kAlways, Token::kNone},
-    {"isSegmentValid", "SegmentId", "SegmentValidityResponse", Permission::kDescribe, Resource::kStream, Rule::kAlways,
-     Token::kNone},
-    {"isStreamCutValid", "StreamCut", "StreamCutValidityResponse", Permission::kRead, Resource::kStream, Rule::kAlways,
-     Token::kNone},
-    {"createTransaction", "CreateTxnRequest", "CreateTxnResponse", Permission::kAppend, Resource::kStream,
-     Rule::kAlways, Token::kReadUpdate},
-    {"commitTransaction", "TxnRequest", "TxnStatus", Permission::kAppend, Resource::kStream, Rule::kAlways,
-     Token::kNone},
-    {"abortTransaction", "TxnRequest", "TxnStatus", Permission::kAppend, Resource::kStream, Rule::kAlways,
-     Token::kNone},
-    {"pingTransaction", "PingTxnRequest", "PingTxnStatus", Permission::kAppend, Resource::kStream, Rule::kAlways,
-     Token::kNone},
-    {"checkTransactionState", "TxnRequest", "TxnState", Permission::kDescribe, Resource::kStream, Rule::kAlways,
-     Token::kNone},
-    {"listCompletedTransactions", "ListCompletedTxnRequest", "ListCompletedTxnResponse", Permission::kRead,
-     Resource::kStream, Rule::kAlways, Token::kNone},
-    {"createScope", "ScopeInfo", "CreateScopeStatus", Permission::kReadUpdate, Resource::kRoot, Rule::kAlways,
-     Token::kNone, Log::kYes},
-    {"listScopes", "ScopesRequest", "ScopesResponse", Permission::kNone, Resource::kLogin, Rule::kListsReadable,
-     Token::kNone},
-    {"checkScopeExists", "ScopeInfo", "ExistsResponse", Permission::kRead, Resource::kScope, Rule::kAlways,
-     Token::kNone},
-    {"checkStreamExists", "StreamInfo", "ExistsResponse", Permission::kDescribe, Resource::kStream, Rule::kAlways,
-     Token::kNone},
-    {"listStreamsInScope", "StreamsInScopeRequest", "StreamsInScopeResponse", Permission::kRead, Resource::kScope,
-     Rule::kListsReadable, Token::kNone},
-    {"deleteScope", "ScopeInfo", "DeleteScopeStatus", Permission::kReadUpdate, Resource::kRoot, Rule::kAlways,
-     Token::kNone, Log::kYes},
-    {"deleteScopeRecursive", "ScopeInfo", "DeleteScopeStatus", Permission::kReadUpdate, Resource::kRoot,
-     Rule::kWholeScope, Token::kNone, Log::kYes},
-    {"getDelegationToken", "StreamInfo", "DelegationToken", Permission::kDescribe, Resource::kStream,
-     Rule::kByOperation, Token::kByOperation},
-    {"removeWriter", "RemoveWriterRequest", "RemoveWriterResponse", Permission::kAppend, Resource::kStream,
-     Rule::kAlways, Token::kNone},
-    {"noteTimestampFromWriter", "TimestampFromWriter", "TimestampResponse", Permission::kAppend, Resource::kStream,
-     Rule::kAlways, Token::kNone},
-    {"createKeyValueTable", "KeyValueTableConfig", "CreateKeyValueTableStatus", Permission::kReadUpdate,
-     Resource::kScope, Rule::kAlways, Token::kNone, Log::kYes},
-    {"getCurrentSegmentsKeyValueTable", "KeyValueTableInfo", "SegmentRanges", Permission::kRead,
-     Resource::kKeyValueTable, Rule::kByOperation, Token::kByOperation},
-    {"listKeyValueTablesInScope", "KVTablesInScopeRequest", "KVTablesInScopeResponse", Permission::kRead,
-     Resource::kScope, Rule::kListsReadable, Token::kNone},
-    {"getKeyValueTableConfiguration", "KeyValueTableInfo", "KeyValueTableConfigResponse", Permission::kRead,
-     Resource::kKeyValueTable, Rule::kAlways, Token::kNone},
-    {"deleteKeyValueTable", "KeyValueTableInfo", "DeleteKVTableStatus", Permission::kReadUpdate,
-     Resource::kKeyValueTable, Rule::kAlways, Token::kNone, Log::kYes},
-    {"listSubscribers", "StreamInfo", "SubscribersResponse", Permission::kReadUpdate, Resource::kStream, Rule::kAlways,
-     Token::kNone},
-    {"updateSubscriberStreamCut", "SubscriberStreamCut", "UpdateSubscriberStatus", Permission::kReadUpdate,
-     Resource::kStream, Rule::kAsSubscriber, Token::kNone},
-    {"createReaderGroup", "ReaderGroupConfiguration", "CreateReaderGroupResponse", Permission::kRead,
-     Resource::kReaderGroup, Rule::kCreatesGroup, Token::kNone, Log::kYes},
-    {"getReaderGroupConfig", "ReaderGroupInfo", "ReaderGroupConfigResponse", Permission::kRead, Resource::kReaderGroup,
-     Rule::kAlways, Token::kNone},
-    {"deleteReaderGroup", "ReaderGroupInfo", "DeleteReaderGroupStatus", Permission::kRead, Resource::kReaderGroup,
-     Rule::kChangesGroup, Token::kNone, Log::kYes},
-    {"updateReaderGroup", "ReaderGroupConfiguration", "UpdateReaderGroupResponse", Permission::kRead,
-     Resource::kReaderGroup, Rule::kChangesGroup, Token::kNone, Log::kYes},
-    {"getStreamConfiguration", "StreamInfo", "StreamConfig", Permission::kDescribe, Resource::kStream, Rule::kAlways,
-     Token::kNone},
-    {"listStreamsInScopeForTag", "StreamsInScopeWithTagRequest", "StreamsInScopeResponse", Permission::kRead,
-     Resource::kScope, Rule::kListsReadable, Token::kNone},
-}};
+template <class RequestType, class ReplyType>
+struct Call : ControllerMethod {
+    using Request = RequestType;
+    using Reply = ReplyType;
+};
+using TopicCall = Call<records::TopicRequest, records::Topic>;
+using SchemaCall = Call<records::SchemaRequest, records::SchemaReply>;
 
-// The calls that Millrace adds on the same port. A request is named only if its contents matter for access.
-inline constexpr std::array<ControllerMethod, 41> kOwnMethods = {{
-    {"getStatus", "", "", Permission::kRead, Resource::kRoot, Rule::kAlways, Token::kNone, Log::kNo, kOwnService},
-    {"change", "Change", "", Permission::kReadUpdate, Resource::kRoot, Rule::kAlways, Token::kNone, Log::kYes,
-     kOwnService},
-    {"getHeatmap", "HeatmapRequest", "", Permission::kRead, Resource::kStream, Rule::kAlways, Token::kNone, Log::kNo,
-     kOwnService},
-    {"getHistory", "HistoryRequest", "", Permission::kRead, Resource::kStream, Rule::kAlways, Token::kNone, Log::kNo,
-     kOwnService},
-    {"readSchemas", "SchemaRequest", "", Permission::kDescribe, Resource::kStream, Rule::kBySubject, Token::kNone,
-     Log::kNo, kOwnService},
-    {"changeSchemas", "SchemaRequest", "", Permission::kReadUpdate, Resource::kStream, Rule::kBySubject, Token::kNone,
-     Log::kYes, kOwnService},
-    {"findSchemas", "", "", Permission::kNone, Resource::kLogin, Rule::kListsReadable, Token::kNone, Log::kNo,
-     kOwnService},
-    {"getRates", "", "", Permission::kNone, Resource::kLogin, Rule::kListsReadable, Token::kNone, Log::kNo,
-     kOwnService},
-    {"reportLoad", "", "", Permission::kNone, Resource::kNode, Rule::kAlways, Token::kNone, Log::kNo, kOwnService},
-    {"shareUsage", "", "", Permission::kNone, Resource::kNode, Rule::kAlways, Token::kNone, Log::kNo, kOwnService},
-    {"resumeRetention", "", "", Permission::kReadUpdate, Resource::kRoot, Rule::kAlways, Token::kNone, Log::kYes,
-     kOwnService},
-    {"getAgeClock", "", "", Permission::kNone, Resource::kNode, Rule::kAlways, Token::kNone, Log::kNo, kOwnService},
-    {"describePartitions", "", "", Permission::kNone, Resource::kNode, Rule::kAlways, Token::kNone, Log::kNo,
-     kOwnService},
-    {"getSafeTime", "", "", Permission::kNone, Resource::kLogin, Rule::kAlways, Token::kNone, Log::kNo, kOwnService},
-    {"getTicket", "", "", Permission::kNone, Resource::kLogin, Rule::kAlways, Token::kNone, Log::kNo, kOwnService},
-    {"getChanges", "", "", Permission::kNone, Resource::kNode, Rule::kAlways, Token::kNone, Log::kNo, kOwnService},
-    {"refreshTransactions", "", "", Permission::kNone, Resource::kNode, Rule::kAlways, Token::kNone, Log::kNo,
-     kOwnService},
-    {"allowSegments", "", "", Permission::kNone, Resource::kNode, Rule::kAlways, Token::kNone, Log::kNo, kOwnService},
-    {"openBookmark", "BookmarkRequest", "", Permission::kRead, Resource::kReaderGroup, Rule::kCreatesGroup,
-     Token::kNone, Log::kYes, kOwnService},
-    {"commitBookmark", "BookmarkRequest", "", Permission::kRead, Resource::kReaderGroup, Rule::kCreatesGroup,
-     Token::kNone, Log::kNo, kOwnService},
-    {"describeBookmark", "BookmarkRequest", "", Permission::kRead, Resource::kReaderGroup, Rule::kAlways, Token::kNone,
-     Log::kNo, kOwnService},
-    {"deleteBookmark", "BookmarkRequest", "", Permission::kRead, Resource::kReaderGroup, Rule::kCreatesGroup,
-     Token::kNone, Log::kYes, kOwnService},
-    {"recoverBookmarks", "BookmarkRequest", "", Permission::kRead, Resource::kReaderGroup, Rule::kCreatesGroup,
-     Token::kNone, Log::kNo, kOwnService},
-    {"listBookmarks", "BookmarksRequest", "", Permission::kRead, Resource::kScope, Rule::kListsReadable, Token::kNone,
-     Log::kNo, kOwnService},
-    {"bindTransactions", "", "", Permission::kNone, Resource::kNode, Rule::kAlways, Token::kNone, Log::kNo,
-     kOwnService},
-    {"beginTransactions", "BeginTransactionsRequest", "", Permission::kAppend, Resource::kStream, Rule::kAlways,
-     Token::kNone, Log::kNo, kOwnService},
-    {"commitTransactions", "CommitTransactionsRequest", "", Permission::kAppend, Resource::kStream, Rule::kAlways,
-     Token::kNone, Log::kNo, kOwnService},
-    {"listTransactions", "ListTransactionsRequest", "", Permission::kAppend, Resource::kStream, Rule::kAlways,
-     Token::kNone, Log::kNo, kOwnService},
-    {"createCopy", "CopyRequest", "", Permission::kReadUpdate, Resource::kScope, Rule::kAlways, Token::kNone, Log::kYes,
-     kOwnService},
-    {"describeCopy", "CopyRequest", "", Permission::kRead, Resource::kStream, Rule::kAlways, Token::kNone, Log::kNo,
-     kOwnService},
-    {"changeCopy", "CopyRequest", "", Permission::kReadUpdate, Resource::kStream, Rule::kAlways, Token::kNone,
-     Log::kYes, kOwnService},
-    {"createTopic", "TopicRequest", "", Permission::kReadUpdate, Resource::kScope, Rule::kAlways, Token::kNone,
-     Log::kYes, kOwnService},
-    {"describeTopic", "TopicRequest", "", Permission::kRead, Resource::kStream, Rule::kAlways, Token::kNone, Log::kNo,
-     kOwnService},
-    {"changeTopic", "TopicRequest", "", Permission::kReadUpdate, Resource::kStream, Rule::kAlways, Token::kNone,
-     Log::kYes, kOwnService},
-    {"partitionTopic", "TopicRequest", "", Permission::kReadUpdate, Resource::kStream, Rule::kAlways, Token::kNone,
-     Log::kYes, kOwnService},
-    {"listPrelude", "TopicRequest", "", Permission::kRead, Resource::kStream, Rule::kAlways, Token::kNone, Log::kNo,
-     kOwnService},
-    {"truncateTopic", "TopicRequest", "", Permission::kReadUpdate, Resource::kStream, Rule::kAlways, Token::kNone,
-     Log::kYes, kOwnService},
-    {"deleteTopic", "TopicRequest", "", Permission::kReadUpdate, Resource::kStream, Rule::kAlways, Token::kNone,
-     Log::kYes, kOwnService},
-    {"listTopics", "TopicsRequest", "", Permission::kRead, Resource::kScope, Rule::kListsReadable, Token::kNone,
-     Log::kNo, kOwnService},
-    {"getTopicsVersion", "", "", Permission::kNone, Resource::kNode, Rule::kAlways, Token::kNone, Log::kNo,
-     kOwnService},
-    {"takeProducerIds", "", "", Permission::kNone, Resource::kNode, Rule::kAlways, Token::kNone, Log::kNo, kOwnService},
-}};
+// NOLINTBEGIN(bugprone-macro-parentheses)
+#define MR_PRAVEGA_CALL(constant, name, Request, Reply, permission, resource, rule, identity, log, token) \
+    inline constexpr Call<pravega::Request, pravega::Reply> constant{                                     \
+        {#name, "/io.pravega.controller.stream.api.grpc.v1.ControllerService/" #name, #Request, #Reply,   \
+         Permission::permission, Resource::resource, Rule::rule, Identity::identity, Log::log, Token::token}};
+#define MR_OWN_CALL(constant, name, Request, Reply, permission, resource, rule, identity, log)                        \
+    inline constexpr Call<records::Request, records::Reply> constant{                                                 \
+        {#name, "/millrace.Cluster/" #name, #Request, #Reply, Permission::permission, Resource::resource, Rule::rule, \
+         Identity::identity, Log::log}};
+#include "proto/controller/calls.inc"
 
-// Looks up a call by its gRPC path. Returns null if the protocol has no such call.
-inline const ControllerMethod* find_controller_method(std::string_view path) {
-    for (const ControllerMethod& method : kControllerMethods) {
-        if (method.has_path(path)) return &method;
+inline constexpr auto kAllMethods = std::to_array<ControllerMethod>({
+#define MR_PRAVEGA_CALL(constant, ...) constant,
+#define MR_OWN_CALL(constant, ...) constant,
+#include "proto/controller/calls.inc"
+});
+inline constexpr auto kControllerMethods = std::span{kAllMethods}.first<46>();  // Pravega's
+inline constexpr auto kOwnMethods = std::span{kAllMethods}.subspan<kControllerMethods.size()>();
+// NOLINTEND(bugprone-macro-parentheses)
+
+// Looks up a call by its path, or by that of its dry run. Returns null if there is no such call.
+inline const ControllerMethod* find_method(std::string_view path) {
+    const std::string_view tried = is_dry_run(path) ? path.substr(kDryRunPrefix.size()) : "";
+    for (const ControllerMethod& row : kAllMethods) {
+        if (row.full_path == path || (row.name == tried && row.has_dry_run())) return &row;
     }
     return nullptr;
 }
 
-// Like find_controller_method(), but also finds Millrace's own calls.
-inline const ControllerMethod* find_method(std::string_view path) {
-    for (const ControllerMethod& method : kOwnMethods) {
-        if (method.has_path(path)) return &method;
-    }
-    return find_controller_method(path);
+// The call that serves the action of a records::SchemaRequest.
+template <class Request>
+const SchemaCall& call_for(const Request& request) {
+    if (request.action() < Request::REGISTER) return kReadSchemasMethod;
+    const bool finds = request.action() >= Request::LIST_SUBJECTS && request.action() <= Request::GET_SCHEMAS;
+    return finds ? kFindSchemasMethod : kChangeSchemasMethod;
 }
-
-// The row of a call. A server names its handlers with this type, so a handler without a row does not compile.
-struct Listed {
-    // Takes the name of a call of the protocol, or the path of one of Millrace's own.
-    consteval Listed(std::string_view call) : row{row_of(call)} {}          // NOLINT(google-explicit-constructor)
-    consteval Listed(const char* call) : Listed{std::string_view{call}} {}  // NOLINT(google-explicit-constructor)
-
-    ControllerMethod row;
-
-private:
-    // Not constexpr: the compiler's error names this function.
-    static void this_call_needs_a_row_in_methods_h() {}
-
-    static consteval ControllerMethod row_of(std::string_view call) {
-        for (const ControllerMethod& method : kControllerMethods) {
-            if (method.name == call) return method;
-        }
-        for (const ControllerMethod& method : kOwnMethods) {
-            if (method.has_path(call)) return method;
-        }
-        this_call_needs_a_row_in_methods_h();
-        return {};
-    }
-};
 
 }  // namespace millrace::proto

@@ -1,16 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The path and the limits of the call for the workers of share groups
-// (docs/formats/kafka-queues.md#the-call-for-workers). It has no row in methods.h, because its handler checks the
-// permissions itself. Constants; any thread.
+// The limits of the call for the workers of share groups (docs/formats/kafka-queues.md#the-call-for-workers).
+// Constants; any thread.
 #pragma once
 
 #include <chrono>
-#include <string_view>
 
 namespace millrace::proto {
 
-inline constexpr std::string_view kKafkaQueuesMethod = "/millrace.Cluster/kafkaQueues";
 // Of one take, and of one settlement.
 inline constexpr int kQueueRecordsMax = 1000;
 // A server that stops waits for its calls.

@@ -1,25 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // A ticket dates a changing call, so that a delayed or repeated request has no effect (docs/protocol/controller.md,
-// "Tickets"). It travels in a field that no request declares. Pure; any thread.
+// "Tickets"). Pure; any thread.
 #pragma once
 
-#include <google/protobuf/empty.pb.h>
-#include <google/protobuf/message.h>
 #include <google/protobuf/repeated_field.h>
-#include <google/protobuf/unknown_field_set.h>
 
 #include <algorithm>
 #include <cstdint>
-#include <string>
+#include <optional>
 
+#include "common/base/error_reasons.h"
 #include "common/base/result.h"
-#include "proto/controller/create_id.h"
-#include "proto/controller/identities.h"
 
 namespace millrace::proto {
-
-inline constexpr int kTicketField = 1030;
 
 // The id of a write to the metadata store, which precedes every effect of the call. 0: the request has no ticket.
 using Ticket = std::uint64_t;
@@ -27,22 +21,23 @@ using Ticket = std::uint64_t;
 using Tickets = google::protobuf::RepeatedField<std::uint64_t>;
 inline constexpr int kTicketsKept = 16;
 
-inline Ticket ticket_of(const google::protobuf::Message& request) { return added_number(request, kTicketField); }
-
-inline Ticket ticket_in(const std::string& serialized) {
-    google::protobuf::Empty fields;
-    return fields.ParseFromString(serialized) ? ticket_of(fields) : 0;
+// Refuses a ticket for good. `earlier` is the fate of all earlier requests with it; this one has no effect.
+// Clients of 0.7 recognise the refusal by these sentences, so they must not change.
+inline Error outdated_ticket(Fate earlier) {
+    if (earlier == Fate::kUnknown) {
+        return Error{ErrorCode::kTruncated, "the ticket is outdated, and a request with it may have taken effect"}
+            .because(ErrorReason::kTicketInDoubt);
+    }
+    return Error{ErrorCode::kTruncated, "the ticket is outdated, and no request with it has taken effect"}.because(
+        ErrorReason::kTicketUnused);
 }
 
-inline void set_ticket(google::protobuf::Message& message, Ticket ticket) {
-    message.GetReflection()->MutableUnknownFields(&message)->AddFixed64(kTicketField, ticket);
-}
-
-// A client appends these bytes to its request, because protobuf merges what it reads.
-inline std::string ticket_reply(Ticket ticket) {
-    google::protobuf::Empty reply;
-    set_ticket(reply, ticket);
-    return reply.SerializeAsString();
+// The reverse of outdated_ticket(). Returns nothing for any other error.
+inline std::optional<Fate> fate_of_ticket(const Error& error) {
+    if (!error.is(ErrorCode::kTruncated)) return std::nullopt;
+    if (error.is(ErrorReason::kTicketUnused)) return Fate::kNotApplied;
+    if (error.is(ErrorReason::kTicketInDoubt)) return Fate::kUnknown;
+    return std::nullopt;
 }
 
 // Whether the write with this id followed the ticket, so that the caller cannot have seen it.

@@ -5,6 +5,7 @@
 
 #include "common/limits/limits.h"
 #include "common/telemetry/log.h"
+#include "proto/controller/methods.h"
 
 namespace millrace::segmentstore {
 
@@ -43,13 +44,13 @@ Task<Result<std::string>> LoadSender::share_usage(std::string request) {
     const cluster::Member* const controller = view_.is_current() ? holder_of(view_.state(), 0) : nullptr;
     if (controller == nullptr) co_return Error{ErrorCode::kUnavailable, "this node knows no controller"};
     const std::shared_ptr<Link> link = link_to(*controller);
-    co_return co_await link->channel->call(std::string{limits::kShareUsageMethod}, std::move(request),
+    co_return co_await link->channel->call(std::string{proto::kShareUsageMethod}, std::move(request),
                                            Deadline::after(runtime_.clock, kCallTime));
 }
 
 Task<void> LoadSender::call(std::shared_ptr<Link> link, std::string body) {
     const Result<std::string> reply = co_await link->channel->call(
-        std::string{cluster::kReportLoadMethod}, std::move(body), Deadline::after(runtime_.clock, kCallTime));
+        std::string{proto::kReportLoadMethod}, std::move(body), Deadline::after(runtime_.clock, kCallTime));
     link->thinner.note_reply(reply && cluster::is_idle_reply(*reply));
     link->failures = reply ? 0 : link->failures + 1;
     if (reply || link->failures % kFailuresToWarn != 0) co_return;

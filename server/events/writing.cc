@@ -2,6 +2,7 @@
 #include "server/events/writing.h"
 
 #include "client/transaction/transaction_core.h"
+#include "common/base/error_reasons.h"
 
 namespace millrace::server::events {
 
@@ -39,8 +40,7 @@ Task<Result<void>> write_batch(Clock& clock, client::WriterCore& writer, const B
     if (!state.failed) co_return ok();
     // The writer cannot tell which of its events a store has refused, but a compacted topic takes none of these.
     const auto has_key = [&](const Batch::Event& event) { return batch.key_of(event).has_value(); };
-    if (state.failed->detail().find("the topic is compacted") != std::string::npos &&
-        std::ranges::none_of(batch.events, has_key))
+    if (state.failed->is(ErrorReason::kNeedsKey) && std::ranges::none_of(batch.events, has_key))
         co_return Error{ErrorCode::kInvalidArgument, "the topic is compacted, so each event needs a key"};
     co_return written > 1 ? std::move(*state.failed).with_unknown_fate() : *state.failed;
 }

@@ -7,8 +7,9 @@
 
 #include <nlohmann/json.hpp>
 
+#include "client/control/call_into.h"
 #include "common/base/text.h"
-#include "proto/controller/kafka_groups.h"
+#include "proto/controller/group_actions.h"
 #include "server/frontend/group_notes.h"
 #include "server/frontend/kafka_pages.h"
 
@@ -20,53 +21,46 @@ Task<Result<records::KafkaGroups>> ask_kafka_groups_once(client::ControllerClien
     using Request = records::KafkaGroupsRequest;
     const bool lists = is_paged(request);
     if (!lists || !request.scope().empty()) MR_CO_TRY_VOID(check_internal_name("scope", request.scope()));
-    records::KafkaGroups reply;
-    if (lists && request.scope().starts_with('_')) co_return reply;
+    if (lists && request.scope().starts_with('_')) co_return records::KafkaGroups{};
     const bool removes = request.action() == Request::DELETE || request.action() == Request::ABORT_TRANSACTION;
     const bool changes = !lists && request.action() != Request::DESCRIBE && request.action() != Request::COPY;
     client::CallTimeouts timeouts = changes ? controller.for_workflow() : controller.normally();
     // The controller waits up to eight seconds for another node.
     if (!changes) timeouts.reply = std::chrono::seconds{10};
-    const auto answer = co_await send_to_kafka_groups(controller, request, timeouts);
+    auto answer = co_await send_to_kafka_groups(controller, request, timeouts);
     if (!answer && answer.error().is(ErrorCode::kUnsupported)) {
-        if (lists) co_return reply;
+        if (lists) co_return records::KafkaGroups{};
         co_return Error{
             ErrorCode::kNotFound,
             "the server runs no share groups or Kafka groups; upgrade it, and start it with 'millrace node'"};
     }
-    if (!answer) co_return answer.error();
-    if (reply.ParseFromString(answer->body) && (lists || removes || request.action() == Request::CONFIGURE ||
-                                                request.action() == Request::RETRY || reply.groups_size() == 1))
-        co_return reply;
-    co_return Error{ErrorCode::kBadRequest, "the controller's description of Kafka's groups is malformed",
-                    Fate::kUnknown};
+    if (!answer || lists || removes || request.action() == Request::CONFIGURE || request.action() == Request::RETRY ||
+        answer->groups_size() == 1)
+        co_return answer;
+    co_return proto::malformed_reply(proto::kKafkaGroupsMethod);
 }
 
 }  // namespace
 
 std::optional<records::KafkaGroupsRequest::Action> ticket_action(const records::KafkaGroupsRequest& request) {
-    using Request = records::KafkaGroupsRequest;
-    const Request::Action action = request.action();
-    if (action == Request::ABORT_TRANSACTION) return Request::TRANSACTION_TICKET;
-    if (action == Request::RESET || action == Request::DELETE || action == Request::COPY || action == Request::RETRY ||
-        action == Request::CREATE_SHARE || action == Request::REMOVE_TOPICS ||
-        (action == Request::CONFIGURE && !request.only_checks()))
-        return Request::TICKET;
-    return std::nullopt;
+    if (request.action() == records::KafkaGroupsRequest::CONFIGURE && request.only_checks()) return std::nullopt;
+    return proto::GroupAction::of(request).ticket;
 }
 
-Task<Result<client::Controllers::Answer>> send_to_kafka_groups(client::ControllerClient& controller,
-                                                               const records::KafkaGroupsRequest& request,
-                                                               client::CallTimeouts timeouts) {
-    const std::string method{proto::kKafkaGroupsMethod};
+Task<Result<records::KafkaGroups>> send_to_kafka_groups(client::ControllerClient& controller,
+                                                        records::KafkaGroupsRequest request,
+                                                        client::CallTimeouts timeouts) {
+    constexpr const auto& kCall = proto::kKafkaGroupsMethod;
     const auto action = ticket_action(request);
-    if (!action) return controller.controllers().call(method, request.SerializeAsString(), timeouts);
+    if (!action) co_return co_await client::ask(controller, kCall, std::move(request), timeouts);
     records::KafkaGroupsRequest for_ticket;
     for_ticket.set_action(*action);
     for_ticket.set_scope(request.scope());
     for_ticket.set_group(request.group());
-    return controller.controllers().call_once({method, request.SerializeAsString()},
-                                              {method, for_ticket.SerializeAsString()}, timeouts);
+    MR_CO_TRY(auto answer,
+              co_await controller.controllers().call_once({kCall.path(), request.SerializeAsString()},
+                                                          {kCall.path(), for_ticket.SerializeAsString()}, timeouts));
+    co_return proto::parse_reply(kCall, std::move(answer.body));
 }
 
 Task<Result<records::KafkaGroups>> ask_kafka_groups(client::ControllerClient& controller,

@@ -16,9 +16,9 @@ namespace millrace::server {
 Task<Result<records::KafkaGroups>> ask_kafka_groups(client::ControllerClient& controller,
                                                     records::KafkaGroupsRequest request);
 // Makes one call, and leaves the reply to the caller. A change takes effect at most once.
-Task<Result<client::Controllers::Answer>> send_to_kafka_groups(client::ControllerClient& controller,
-                                                               const records::KafkaGroupsRequest& request,
-                                                               client::CallTimeouts timeouts);
+Task<Result<records::KafkaGroups>> send_to_kafka_groups(client::ControllerClient& controller,
+                                                        records::KafkaGroupsRequest request,
+                                                        client::CallTimeouts timeouts);
 // Returns the action that issues the request's ticket, or nothing if the request changes nothing.
 std::optional<records::KafkaGroupsRequest::Action> ticket_action(const records::KafkaGroupsRequest& request);
 

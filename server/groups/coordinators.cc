@@ -5,8 +5,6 @@
 #include <utility>
 
 #include "proto/controller/controller.pb.h"
-#include "proto/controller/create_id.h"
-#include "proto/controller/kafka_groups.h"
 #include "proto/controller/methods.h"
 
 namespace millrace::kafka::group_service {
@@ -180,12 +178,11 @@ Task<Result<ScopeState>> state_of_scope(Shared& shared, std::string scope) {
     namespace pravega = io::pravega::controller::stream::api::grpc::v1;
     pravega::ScopeInfo request;
     request.set_scope(scope);
-    const std::string method = proto::controller_method("checkScopeExists");
-    const auto reply = co_await shared.control.call<pravega::ExistsResponse>(
-        method, request.SerializeAsString(), Deadline::after(shared.main.clock, std::chrono::seconds{2}));
+    const auto reply = co_await shared.control.call(proto::kCheckScopeExistsMethod, request,
+                                                    Deadline::after(shared.main.clock, std::chrono::seconds{2}));
     if (!reply) co_return reply.error();
     if (!reply->exists()) co_return ScopeState::kMissing;
-    co_return proto::added_number(*reply, proto::kScopeDeletingField) != 0 ? ScopeState::kDeleting : ScopeState::kLive;
+    co_return reply->deleting() != 0 ? ScopeState::kDeleting : ScopeState::kLive;
 }
 
 Task<bool> is_missing_scope(Shared& shared, std::string scope) {

@@ -4,7 +4,7 @@
 #include <algorithm>
 
 #include "common/base/text.h"
-#include "proto/controller/copy_calls.h"
+#include "proto/controller/methods.h"
 #include "proto/controller/ticket.h"
 #include "proto/records/copy_calls.pb.h"
 #include "server/groups/group_admin.h"
@@ -30,8 +30,7 @@ GroupAdmin::Answer GroupAdmin::copy_offsets(Request request) {
         records::CopyRequest question;
         question.set_scope(request.scope());
         question.set_stream(stream_of_topic(topic.name()));
-        const auto copy = co_await shared_.control.call<records::Copy>(proto::kDescribeCopyMethod,
-                                                                       question.SerializeAsString(), deadline);
+        const auto copy = co_await shared_.control.call(proto::kDescribeCopyMethod, question, deadline);
         if (!copy && !copy.error().is(ErrorCode::kNotFound)) co_return copy.error();
         // A second mirror may not know yet that the copy is finished.
         if (copy && !copy->finished() && copy->topic() == topic.name() && copy->id() == topic.id())
@@ -43,7 +42,7 @@ GroupAdmin::Answer GroupAdmin::copy_offsets(Request request) {
 
 Task<Result<records::KafkaGroups>> LocalGroups::store_copied(records::KafkaGroupsRequest request) {
     std::vector<std::string> kept;  // the topics in which the group runs here
-    Once once{proto::ticket_of(request), true};
+    Once once{request.ticket(), true};
     const auto step = [&](groups::Group& group, const groups::Context& context) {
         kept.clear();
         std::vector<groups::OffsetEdit> edits;

@@ -7,15 +7,20 @@
 #include <set>
 #include <utility>
 
+#include "common/base/text.h"
 #include "common/runtime/at_once.h"
 #include "common/runtime/mutant.h"
 #include "common/telemetry/audit.h"
-#include "proto/controller/kafka_groups.h"
+#include "proto/controller/group_actions.h"
 #include "proto/controller/ticket.h"
+#include "proto/controller/typed_calls.h"
 #include "server/frontend/kafka_pages.h"
 
 namespace millrace::kafka::group_service {
 namespace {
+
+using proto::GroupAction;
+using GroupTopics = google::protobuf::RepeatedPtrField<records::KafkaGroup::Topic>;
 
 constexpr std::chrono::seconds kNodeReadLimit{8};
 constexpr std::chrono::seconds kNodeWorkLimit{30};
@@ -77,6 +82,33 @@ std::int64_t shown_end(const records::KafkaGroup::Topic& shown, std::uint64_t to
     return one == all.end() || one->index() != index ? 0 : one->end() < 0 ? INT64_MAX : one->end();
 }
 
+std::set<std::string> names_of(const GroupTopics& topics) {
+    std::set<std::string> names;
+    for (const auto& topic : topics) names.insert(topic.name());
+    return names;
+}
+
+// An empty record stands for a group that does not exist.
+const records::KafkaGroup& group_in(const records::KafkaGroups& reply) {
+    return reply.groups().empty() ? records::KafkaGroup::default_instance() : reply.groups(0);
+}
+
+// Empty if the caller may read all of the group's topics. The message must not name the topic.
+std::string why_topics_hide(const Caller& caller, const records::KafkaGroup& group) {
+    const auto may_read = [&](const auto& topic) { return may_read_topic(caller, group.scope(), topic.name()); };
+    if (std::ranges::all_of(group.topics(), may_read)) return "";
+    return "user '" + std::string{caller.name()} +
+           "' needs READ on every topic of the group, or must name the topics to move";
+}
+
+audit::Entry entry_for(const Caller& caller, const records::KafkaGroupsRequest& request, std::string detail) {
+    return {.user = std::string{caller.name()},
+            .peer = caller.credentials.peer,
+            .action = GroupAction::of(request).audited,
+            .object = request.scope() + "/" + escaped_group_id(request.group()),
+            .detail = std::move(detail)};
+}
+
 std::string why_no_groups(const ClusterMap& cluster, std::uint32_t container) {
     const std::string name = "container " + std::to_string(container);
     if (container >= cluster.servers.size() || cluster.servers[container] == kNoBroker)
@@ -108,34 +140,18 @@ Task<Result<std::string>> GroupAdmin::handle(rpc::Request call) {
     if (auth::Authenticator* const authenticator = shared_.options.authenticator) {
         MR_CO_TRY(caller.identity, co_await authenticator->authenticate(caller.credentials));
     }
-    Request request;
-    if (!request.ParseFromString(call.body) || !Request::Action_IsValid(request.action()) ||
-        !Request::Place_IsValid(request.to()))
+    MR_CO_TRY(const Request request, proto::parse_request(proto::kKafkaGroupsMethod, call));
+    if (!Request::Action_IsValid(request.action()) || !Request::Place_IsValid(request.to()))
         co_return Error{ErrorCode::kInvalidArgument, "the request is not a KafkaGroupsRequest"};
-    const bool lists = server::is_paged(request) || request.action() == Request::FIND_UNENDED;
-    const bool asks_partitions = request.action() == Request::FIND_ENDS || request.action() == Request::FIND_OLD_KEYS ||
-                                 request.action() == Request::QUEUES || request.action() == Request::REFRESH_QUEUES ||
-                                 request.action() == Request::RETRY_QUEUES;
-    if (!(lists || asks_partitions) || !request.scope().empty())
+    const GroupAction& action = GroupAction::of(request);
+    if (action.scope == GroupAction::kOneScope || !request.scope().empty())
         MR_CO_TRY_VOID(check_user_name("scope", request.scope()));
     if (!server::is_paged(request) && request.group().size() > groups::kGroupIdBytesMax)
         co_return Error{ErrorCode::kInvalidArgument, "a Kafka group's id has at most 1,024 bytes"};
     caller.scope = request.scope();
-    const bool gathers = request.action() == Request::SUBSCRIBERS && !request.forwarded();
-    const bool is_internal = gathers || request.forwarded() || request.action() == Request::DROP_SCOPE ||
-                             asks_partitions || request.action() == Request::TERMS ||
-                             request.action() == Request::FIND_TIME || request.action() == Request::FIND_UNENDED;
-    if (is_internal && caller.identity && !caller.identity->node)
+    if ((action.sender == GroupAction::kNode || request.forwarded()) && caller.identity && !caller.identity->node)
         co_return refuse_group_call(caller, "", "only a node may forward a call");
-    const auto serve = request.action() == Request::LIST_TRANSACTIONS    ? &GroupAdmin::list_transactions
-                       : request.action() == Request::ABORT_TRANSACTION  ? &GroupAdmin::abort_transaction
-                       : request.action() == Request::TRANSACTION_TICKET ? &GroupAdmin::abort_transaction
-                       : request.action() == Request::TICKET             ? &GroupAdmin::issue_ticket
-                       : lists                                           ? &GroupAdmin::list
-                                                                         : &GroupAdmin::serve_group;
-    auto answer = co_await (gathers       ? find_subscribers(request)
-                            : is_internal ? local_.answer(request)
-                                          : (this->*serve)(caller, request));
+    auto answer = co_await serve(caller, request);
     // Clients take that code for a server that runs no groups.
     if (!answer && answer.error().is(ErrorCode::kUnsupported))
         co_return Error{ErrorCode::kFailedPrecondition, answer.error().detail()};
@@ -145,19 +161,34 @@ Task<Result<std::string>> GroupAdmin::handle(rpc::Request call) {
     co_return reply.SerializeAsString();
 }
 
+GroupAdmin::Answer GroupAdmin::serve(const Caller& caller, Request request) {
+    if (request.forwarded()) return local_.answer(std::move(request));
+    switch (request.action()) {
+        case Request::LIST:
+            return list(caller, std::move(request));
+        case Request::LIST_TRANSACTIONS:
+            return list_transactions(caller, std::move(request));
+        case Request::ABORT_TRANSACTION:
+        case Request::TRANSACTION_TICKET:
+            return abort_transaction(caller, std::move(request));
+        case Request::TICKET:
+            return issue_ticket(caller, std::move(request));
+        case Request::SUBSCRIBERS:
+            return find_subscribers(std::move(request));
+        default:
+            if (GroupAction::of(request).sender == GroupAction::kNode) return local_.answer(std::move(request));
+            return serve_group(caller, std::move(request));
+    }
+}
+
 GroupAdmin::Answer GroupAdmin::ask_node(std::int32_t node, Request request, std::optional<std::uint32_t> container) {
     if (node == shared_.options.cluster().self) co_return co_await local_.answer(std::move(request));
     request.set_forwarded(true);
-    const bool only_shows = request.action() == Request::SUBSCRIBERS || request.action() == Request::TERMS ||
-                            request.action() == Request::QUEUES || request.action() == Request::LIST ||
-                            request.action() == Request::DESCRIBE || request.action() == Request::LIST_TRANSACTIONS ||
-                            request.action() == Request::FIND_UNENDED || request.action() == Request::FIND_OLD_KEYS;
+    const bool is_quick = GroupAction::of(request).pace == GroupAction::kQuick;
     const Result<std::string> bytes = co_await local_.nodes().call(
         node, proto::kKafkaGroupsMethod, request.SerializeAsString(),
-        Deadline::after(shared_.main.clock, only_shows ? kNodeReadLimit : kNodeWorkLimit), container);
-    records::KafkaGroups reply;
-    if (bytes && reply.ParseFromString(*bytes)) co_return reply;
-    if (bytes) co_return Error{ErrorCode::kInternal, "another node's reply is malformed", Fate::kUnknown};
+        Deadline::after(shared_.main.clock, is_quick ? kNodeReadLimit : kNodeWorkLimit), container);
+    if (bytes) co_return proto::parse_reply(proto::kKafkaGroupsMethod, bytes);
     const Error& error = bytes.error();
     if (error.is(ErrorCode::kNotFound) || error.is(ErrorCode::kAlreadyExists) ||
         error.is(ErrorCode::kFailedPrecondition) || proto::fate_of_ticket(error))
@@ -182,7 +213,7 @@ GroupAdmin::Answer GroupAdmin::ask_owner(Request request) {
         Result<records::KafkaGroups> reply = co_await ask_node(node->id, request, place);
         if (!reply && reply.error().is(ErrorCode::kWrongHost)) continue;
         if (reply || before == Fate::kNotApplied) co_return reply;
-        co_return Error{reply.error().code(), reply.error().detail(), before};
+        co_return std::move(reply).error().with_unknown_fate();
     }
 }
 
@@ -236,8 +267,8 @@ GroupAdmin::Answer GroupAdmin::list_transactions(const Caller& caller, Request r
 
 // The owner itself aborts by starting its producer again.
 GroupAdmin::Answer GroupAdmin::abort_transaction(const Caller& caller, Request request) {
-    const std::string object = request.scope() + "/" + escaped_group_id(request.group());
-    const audit::Entry entry{std::string{caller.name()}, caller.credentials.peer, "abortKafkaTransaction", object};
+    audit::Entry entry = entry_for(caller, request, "");
+    entry.action = "abortKafkaTransaction";
     const std::string scope = auth::scope_resource(request.scope());
     const std::string id = auth::transactional_id_resource(request.scope(), escaped_group_id(request.group()));
     const bool is_ruled =
@@ -268,7 +299,7 @@ GroupAdmin::Answer GroupAdmin::ask_for_ticket(Request request) {
 
 // Kafka's clients have no tickets, but this node's own request to the coordinator can be late too.
 GroupAdmin::Answer GroupAdmin::change_at_owner(Request request) {
-    if (proto::ticket_of(request) != 0) co_return co_await ask_owner(std::move(request));
+    if (request.ticket() != 0) co_return co_await ask_owner(std::move(request));
     constexpr int kTicketsMax = 16;
     Request for_ticket;
     for_ticket.set_action(Request::TICKET);
@@ -277,7 +308,7 @@ GroupAdmin::Answer GroupAdmin::change_at_owner(Request request) {
     for (int tickets = 0; tickets < kTicketsMax; ++tickets) {
         MR_CO_TRY(const records::KafkaGroups issued, co_await ask_for_ticket(for_ticket));
         Request dated = request;
-        proto::set_ticket(dated, proto::ticket_of(issued));
+        dated.set_ticket(issued.ticket());
         Result<records::KafkaGroups> reply = co_await ask_owner(std::move(dated));
         if (reply || !proto::fate_of_ticket(reply.error())) co_return reply;
         if (reply.error().fate() == Fate::kUnknown) break;
@@ -325,111 +356,142 @@ Task<Result<void>> GroupAdmin::locate(Request& request, const Request& asked) {
 }
 
 GroupAdmin::Answer GroupAdmin::serve_group(const Caller& caller, Request request) {
-    const Request::Action action = request.action();
-    const std::string resource = group_resource(request.scope(), request.group());
-    const bool only_shows = action == Request::DESCRIBE || action == Request::TERMS;
-    const bool configures = action == Request::CONFIGURE || action == Request::CREATE_SHARE;
-    const bool moves = action == Request::RESET || action == Request::CREATE_SHARE;
-    MR_CO_TRY_VOID(
-        need_for_group_call(caller, only_shows ? Permission::kRead : shared_.options.to_use_groups, resource));
-    const bool needs_terms = configures || action == Request::TERMS;
-    if (action == Request::COPY) {
-        for (const auto& topic : request.topics()) {
-            MR_CO_TRY_VOID(check_topic_name(topic.name()));
-            MR_CO_TRY_VOID(need_for_group_call(caller, Permission::kReadUpdate,
-                                               auth::stream_resource(request.scope(), topic.name())));
-        }
-        if (caller.may(Permission::kReadUpdate, resource)) co_return co_await copy_offsets(std::move(request));
+    const bool only_shows = request.action() == Request::DESCRIBE || request.action() == Request::TERMS;
+    MR_CO_TRY_VOID(need_for_group_call(caller, only_shows ? Permission::kRead : shared_.options.to_use_groups,
+                                       group_resource(request.scope(), request.group())));
+    switch (request.action()) {
+        case Request::COPY:
+            co_return co_await copy(caller, std::move(request));
+        case Request::RESET:
+            co_return co_await reset(caller, std::move(request));
+        case Request::CREATE_SHARE:
+        case Request::CONFIGURE:
+            co_return co_await configure(caller, std::move(request));
+        case Request::REMOVE_TOPICS:
+            co_return co_await remove_topics(caller, std::move(request));
+        case Request::RETRY:
+            co_return co_await retry(caller, std::move(request));
+        case Request::DELETE:
+            co_return co_await remove(caller, std::move(request));
+        default:
+            MR_CHECK(only_shows);
+            co_return co_await describe(caller, std::move(request));
     }
-    std::set<std::string> topics;
-    for (const auto& topic : request.topics()) topics.insert(topic.name());
+}
+
+GroupAdmin::Answer GroupAdmin::look_up(const Caller& caller, Request request, Request::Action by, bool may_create) {
+    request.set_action(by);
+    request.clear_topics();
+    Result<records::KafkaGroups> found = co_await ask_owner(request);
+    if (!found && may_create && found.error().is(ErrorCode::kNotFound)) co_return records::KafkaGroups{};
+    if (!found || found->groups().empty() || may_see(caller, found->groups(0))) co_return found;
+    co_return refuse_group_call(caller, group_resource(request.scope(), request.group()),
+                                why_not_shared(caller, {request.scope(), request.group()}));
+}
+
+GroupAdmin::Answer GroupAdmin::describe(const Caller& caller, Request request) {
+    MR_CO_TRY(records::KafkaGroups reply, co_await look_up(caller, request, request.action(), false));
+    if (request.action() == Request::TERMS || request.only_checks()) co_return reply;
+    const std::string hidden = why_topics_hide(caller, group_in(reply));
+    co_await local_.queues().add_statuses(reply, true);
+    // A reset to the described ends would otherwise leave the hidden topics out without a word.
+    if (!hidden.empty()) reply.add_troubles(hidden);
+    co_return reply;
+}
+
+GroupAdmin::Answer GroupAdmin::copy(const Caller& caller, Request request) {
+    for (const auto& topic : request.topics()) {
+        MR_CO_TRY_VOID(check_topic_name(topic.name()));
+        MR_CO_TRY_VOID(
+            need_for_group_call(caller, Permission::kReadUpdate, auth::stream_resource(request.scope(), topic.name())));
+    }
+    if (!caller.may(Permission::kReadUpdate, group_resource(request.scope(), request.group())))
+        MR_CO_TRY_VOID(co_await look_up(caller, request, Request::DESCRIBE, true));
+    co_return co_await copy_offsets(std::move(request));
+}
+
+Task<Result<std::string>> GroupAdmin::find_places(const Caller& caller, Request& request,
+                                                  const records::KafkaGroup& group) {
     Request asked;
     asked.mutable_topics()->Swap(request.mutable_topics());
-    request.set_action(needs_terms ? Request::TERMS : Request::DESCRIBE);
-    Result<records::KafkaGroups> before = co_await ask_owner(request);
-    // A copy, or a reset that names its topics, prepares a new group. A reset with ends is about a group that existed.
-    const bool has_ends = std::ranges::any_of(asked.topics(), &records::KafkaGroup::Topic::partitions_size);
-    const bool may_create = action == Request::COPY || (action == Request::RESET && !topics.empty() && !has_ends);
-    const bool creates = may_create && !before && before.error().is(ErrorCode::kNotFound);
-    if (!before && !creates) co_return before;
-    const records::KafkaGroup group = before && !before->groups().empty() ? before->groups(0) : records::KafkaGroup{};
-    if (!group.scope().empty() && !may_see(caller, group))
-        co_return refuse_group_call(caller, resource, why_not_shared(caller, {request.scope(), request.group()}));
-    // The message must not name the topic.
-    const std::string only_named = "user '" + std::string{caller.name()} +
-                                   "' needs READ on every topic of the group, or must name the topics to move";
-    const bool hides_topics = std::ranges::any_of(
-        group.topics(), [&](const auto& topic) { return !may_read_topic(caller, request.scope(), topic.name()); });
-    if (action == Request::DESCRIBE && !request.only_checks()) {
-        co_await local_.queues().add_statuses(*before, true);
-        // A reset to the described ends would otherwise leave the hidden topics out without a word.
-        if (hides_topics) before->add_troubles(only_named);
+    if (std::string hidden = why_topics_hide(caller, group); asked.topics().empty() && !hidden.empty())
+        co_return refuse_group_call(caller, group_resource(request.scope(), request.group()), std::move(hidden));
+    const std::set<std::string> topics = names_of(asked.topics().empty() ? group.topics() : asked.topics());
+    if (topics.empty())
+        co_return Error{ErrorCode::kFailedPrecondition, "the Kafka group has no offsets; name its topics"};
+    std::string detail = Request::Place_Name(request.to());
+    if (request.to() == Request::TIME) detail += " " + std::to_string(request.time_ms());
+    for (const std::string& name : topics) {
+        MR_CO_TRY_VOID(check_topic_name(name));
+        MR_CO_TRY_VOID(need_for_group_call(caller, Permission::kRead, auth::stream_resource(request.scope(), name)));
+        request.add_topics()->set_name(name);
+        detail += " " + name;
     }
-    if (only_shows) co_return before;
+    MR_CO_TRY_VOID(co_await locate(request, asked));
+    co_return detail;
+}
 
-    request.set_action(action);
-    if (action == Request::COPY) {
-        request.mutable_topics()->Swap(asked.mutable_topics());
-        co_return co_await copy_offsets(std::move(request));
-    }
+GroupAdmin::Answer GroupAdmin::reset(const Caller& caller, Request request) {
+    // A reset that names its topics prepares a new group. A reset with ends is about a group that existed.
+    const bool may_create = !request.topics().empty() &&
+                            std::ranges::none_of(request.topics(), &records::KafkaGroup::Topic::partitions_size);
+    MR_CO_TRY(const records::KafkaGroups found, co_await look_up(caller, request, Request::DESCRIBE, may_create));
+    MR_CO_TRY(std::string detail, co_await find_places(caller, request, group_in(found)));
+    co_return co_await change(caller, request, group_in(found), std::move(detail), names_of(request.topics()));
+}
+
+GroupAdmin::Answer GroupAdmin::configure(const Caller& caller, Request request) {
+    MR_CO_TRY(const records::KafkaGroups found, co_await look_up(caller, request, Request::TERMS, false));
     std::string detail;
-    if (moves) {
-        detail = Request::Place_Name(request.to());
-        if (request.to() == Request::TIME) detail += " " + std::to_string(request.time_ms());
-        if (topics.empty()) {
-            if (hides_topics) co_return refuse_group_call(caller, resource, only_named);
-            for (const auto& topic : group.topics()) topics.insert(topic.name());
-        }
-        if (topics.empty())
-            co_return Error{ErrorCode::kFailedPrecondition, "the Kafka group has no offsets; name its topics"};
-        for (const std::string& name : topics) {
-            MR_CO_TRY_VOID(check_topic_name(name));
-            MR_CO_TRY_VOID(
-                need_for_group_call(caller, Permission::kRead, auth::stream_resource(request.scope(), name)));
-            request.add_topics()->set_name(name);
-            detail += " " + name;
-        }
-        MR_CO_TRY_VOID(co_await locate(request, asked));
+    if (request.action() == Request::CREATE_SHARE) {
+        MR_CO_TRY(detail, co_await find_places(caller, request, group_in(found)));
+    } else {
+        request.clear_topics();
     }
-    const bool removes = action == Request::REMOVE_TOPICS;
-    if (removes) {
-        MR_CO_TRY_VOID(name_removed_topics(caller, request, group, topics));
-        for (const std::string& name : topics) detail.append(detail.empty() ? "" : " ").append(name);
-    }
-    if (configures) {
-        MR_CO_TRY_VOID(co_await check_settings(caller, request, group));
-        for (const auto& [name, value] : groups::GroupSettings{request.settings().begin(), request.settings().end()})
-            detail.append(detail.empty() ? "" : " ").append(name).append("=").append(value);
-    }
-    const audit::Entry entry{.user = std::string{caller.name()},
-                             .peer = caller.credentials.peer,
-                             .action = action == Request::RESET          ? "resetKafkaGroup"
-                                       : action == Request::CREATE_SHARE ? "createShareGroup"
-                                       : action == Request::CONFIGURE    ? "configureKafkaGroup"
-                                       : removes                         ? "removeShareTopics"
-                                       : action == Request::RETRY        ? "retryShareGroup"
-                                                                         : "deleteKafkaGroup",
-                             .object = request.scope() + "/" + escaped_group_id(request.group()),
-                             .detail = detail};
+    MR_CO_TRY_VOID(co_await check_settings(caller, request, group_in(found)));
+    for (const auto& [name, value] : groups::GroupSettings{request.settings().begin(), request.settings().end()})
+        detail.append(detail.empty() ? "" : " ").append(name).append("=").append(value);
+    co_return co_await change(caller, std::move(request), group_in(found), std::move(detail), {});
+}
+
+GroupAdmin::Answer GroupAdmin::remove_topics(const Caller& caller, Request request) {
+    MR_CO_TRY(const records::KafkaGroups found, co_await look_up(caller, request, Request::DESCRIBE, false));
+    const std::set<std::string> topics = names_of(std::exchange(*request.mutable_topics(), {}));
+    MR_CO_TRY_VOID(name_removed_topics(caller, request, group_in(found), topics));
+    std::string detail = join({topics.begin(), topics.end()}, " ");
+    co_return co_await change(caller, std::move(request), group_in(found), std::move(detail), topics);
+}
+
+GroupAdmin::Answer GroupAdmin::retry(const Caller& caller, Request request) {
+    request.clear_topics();
+    MR_CO_TRY(const records::KafkaGroups found, co_await look_up(caller, request, Request::DESCRIBE, false));
+    const records::KafkaGroup& group = group_in(found);
+    MR_CO_TRY_VOID(check_owner(caller, owner_name(caller), request, group));
+    if (group.nonce() == 0) co_return Error{ErrorCode::kFailedPrecondition, "only a share group has dead records"};
+    co_return co_await audit::change(entry_for(caller, request, ""),
+                                     retry_dead_records(request, names_of(group.topics())));
+}
+
+GroupAdmin::Answer GroupAdmin::remove(const Caller& caller, Request request) {
+    request.clear_topics();
+    MR_CO_TRY(const records::KafkaGroups found, co_await look_up(caller, request, Request::DESCRIBE, false));
+    co_return co_await change(caller, std::move(request), group_in(found), "", names_of(group_in(found).topics()));
+}
+
+GroupAdmin::Answer GroupAdmin::change(const Caller& caller, Request request, const records::KafkaGroup& group,
+                                      std::string detail, std::set<std::string> ended) {
+    const Request::Action action = request.action();
     const bool changes = action != Request::CONFIGURE || (!request.only_checks() && !request.settings().empty());
     if (changes) MR_CO_TRY_VOID(check_owner(caller, owner_name(caller), request, group));
-    if (!moves && !removes) {
-        topics.clear();
-        for (const auto& topic : group.topics()) topics.insert(topic.name());
-    }
-    if (action == Request::RETRY) {
-        if (group.nonce() == 0) co_return Error{ErrorCode::kFailedPrecondition, "only a share group has dead records"};
-        co_return co_await audit::change(entry, retry_dead_records(std::move(request), std::move(topics)));
-    }
     // The coordinator refuses a group with members, whose work must not pause for that.
-    const bool ends_progress =
-        removes || ((action == Request::RESET || action == Request::DELETE) && group.member_count() == 0);
-    const bool suspends = ends_progress && group.nonce() != 0 && !request.force();
-    if (suspends) MR_CO_TRY_VOID(co_await suspend_queues(request.scope(), request.group(), topics));
+    const bool may_end = action == Request::REMOVE_TOPICS || group.member_count() == 0;
+    const bool suspends = !ended.empty() && may_end && group.nonce() != 0 && !request.force();
+    if (suspends) MR_CO_TRY_VOID(co_await suspend_queues(request.scope(), request.group(), std::move(ended)));
     // A group that an operator prepares has no owner, so that its first consumer may commit without being a member.
     request.set_owner(may_manage(caller, {request.scope(), request.group()}, "", {}) ? "" : owner_name(caller));
-    Result<records::KafkaGroups> answer =
-        co_await (changes ? audit::change(entry, change_at_owner(request)) : ask_owner(request));
+    Answer work = changes ? audit::change(entry_for(caller, request, std::move(detail)), change_at_owner(request))
+                          : ask_owner(request);
+    Result<records::KafkaGroups> answer = co_await std::move(work);
     if (!answer && suspends) (void)co_await refresh_queues(request.scope(), request.group());
     MR_CO_TRY(records::KafkaGroups reply, std::move(answer));
     if (group.nonce() == 0 && action != Request::CREATE_SHARE) co_return reply;

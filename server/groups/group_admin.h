@@ -50,6 +50,22 @@ private:
     // Like ask_all(), and adds a trouble unless each partition of the topics has answered. A request
     // without topics gets their names.
     Task<records::KafkaGroups> ask_partitions(Request request, const std::set<std::string>& topics);
+    Answer serve(const Caller& caller, Request request);
+    // Returns the group if the caller may see it. With `may_create`, a missing group gives an empty reply.
+    Answer look_up(const Caller& caller, Request request, Request::Action by, bool may_create);
+    // The actions on one group, for a caller that may use it. configure() also creates a share group.
+    Answer describe(const Caller& caller, Request request);
+    Answer copy(const Caller& caller, Request request);
+    Answer reset(const Caller& caller, Request request);
+    Answer configure(const Caller& caller, Request request);
+    Answer remove_topics(const Caller& caller, Request request);
+    Answer retry(const Caller& caller, Request request);
+    Answer remove(const Caller& caller, Request request);
+    // Makes a checked change, which ends the group's progress in the topics `ended`. `detail` is for the audit log.
+    Answer change(const Caller& caller, Request request, const records::KafkaGroup& group, std::string detail,
+                  std::set<std::string> ended);
+    // Gives the request its topics and their new offsets, and returns the detail for the audit log.
+    Task<Result<std::string>> find_places(const Caller& caller, Request& request, const records::KafkaGroup& group);
     Answer retry_dead_records(Request request, std::set<std::string> topics);
     Answer list(const Caller& caller, Request request);
     Answer issue_ticket(const Caller& caller, Request request);

@@ -9,8 +9,8 @@
 #include "common/kafka/messages/codec.h"
 #include "common/runtime/at_once.h"
 #include "common/runtime/crossing.h"
+#include "proto/controller/methods.h"
 #include "proto/controller/ticket.h"
-#include "proto/controller/topic_calls.h"
 #include "server/groups/topic_ends.h"
 
 namespace millrace::kafka::group_service {
@@ -266,7 +266,7 @@ Task<Result<records::KafkaGroups>> LocalGroups::issue_ticket(groups::GroupKey ke
     const ContainerId place = groups::container_of_group(key, any.shard.containers().size());
     records::KafkaGroups reply;
     const auto ask = [&](groups::Coordinator& one) {
-        proto::set_ticket(reply, one.issue_change_ticket(key));
+        reply.set_ticket(one.issue_change_ticket(key));
         return one.run(key, false, [](groups::Group&, const groups::Context&) {});
     };
     if (const Failure failure = co_await on_loop(any.home_of(place), [&](Subrequest& subrequest) {
@@ -281,8 +281,7 @@ Task<Result<records::Topic>> LocalGroups::describe_topic(std::string scope, std:
     request.set_scope(std::move(scope));
     request.set_topic(std::move(name));
     request.set_with_offsets(true);
-    auto topic = co_await shared_.control.call<records::Topic>(proto::kDescribeTopicMethod, request.SerializeAsString(),
-                                                               deadline);
+    auto topic = co_await shared_.control.call(proto::kDescribeTopicMethod, request, deadline);
     if (!topic && topic.error().is(ErrorCode::kInUse)) co_return Error{ErrorCode::kNotFound, topic.error().detail()};
     co_return topic;
 }
@@ -422,54 +421,82 @@ Task<Result<records::KafkaGroups>> LocalGroups::find_time(GroupsRequest request)
 Task<Result<records::KafkaGroups>> LocalGroups::answer(GroupsRequest request) {
     MR_CO_TRY(const Gate::Pass pass, gate_.enter());
     if (shared_.loops.empty()) co_return unavailable_groups({});
-    if (request.action() == GroupsRequest::FIND_TIME) co_return co_await find_time(std::move(request));
-    if (request.action() == GroupsRequest::LIST_TRANSACTIONS) co_return co_await list_transactions(request.scope());
-    if (request.action() == GroupsRequest::FIND_ENDS)
-        co_return co_await TopicEnds{shared_, *this}.of_this_node(request);
-    if (request.action() == GroupsRequest::FIND_UNENDED) co_return co_await find_unended();
-    if (request.action() == GroupsRequest::SUBSCRIBERS) co_return co_await find_subscribers(std::move(request));
-    if (request.action() == GroupsRequest::ABORT_TRANSACTION)
-        co_return co_await abort_transaction({request.scope(), request.group(), true}, proto::ticket_of(request));
-    if (request.action() == GroupsRequest::TRANSACTION_TICKET)
-        co_return co_await issue_transaction_ticket({request.scope(), request.group(), true});
-    if (request.action() == GroupsRequest::TICKET) co_return co_await issue_ticket({request.scope(), request.group()});
-    if (request.action() == GroupsRequest::DROP_SCOPE) co_return co_await drop_scope(request.scope());
-    if (request.action() == GroupsRequest::QUEUES || request.action() == GroupsRequest::REFRESH_QUEUES ||
-        request.action() == GroupsRequest::RETRY_QUEUES)
-        co_return co_await queues_->describe(std::move(request));
-    if (request.action() == GroupsRequest::FIND_OLD_KEYS) co_return co_await queues_->find_old_keys(std::move(request));
     std::set<Orphan> orphans;
+    switch (request.action()) {
+        case GroupsRequest::FIND_TIME:
+            co_return co_await find_time(std::move(request));
+        case GroupsRequest::LIST_TRANSACTIONS:
+            co_return co_await list_transactions(request.scope());
+        case GroupsRequest::FIND_ENDS:
+            co_return co_await TopicEnds{shared_, *this}.of_this_node(request);
+        case GroupsRequest::FIND_UNENDED:
+            co_return co_await find_unended();
+        case GroupsRequest::SUBSCRIBERS:
+            co_return co_await find_subscribers(std::move(request));
+        case GroupsRequest::ABORT_TRANSACTION:
+            co_return co_await abort_transaction({request.scope(), request.group(), true}, request.ticket());
+        case GroupsRequest::TRANSACTION_TICKET:
+            co_return co_await issue_transaction_ticket({request.scope(), request.group(), true});
+        case GroupsRequest::TICKET:
+            co_return co_await issue_ticket({request.scope(), request.group()});
+        case GroupsRequest::DROP_SCOPE:
+            co_return co_await drop_scope(request.scope());
+        case GroupsRequest::QUEUES:
+        case GroupsRequest::REFRESH_QUEUES:
+        case GroupsRequest::RETRY_QUEUES:
+            co_return co_await queues_->describe(std::move(request));
+        case GroupsRequest::FIND_OLD_KEYS:
+            co_return co_await queues_->find_old_keys(std::move(request));
+        case GroupsRequest::LIST:
+            co_return co_await list(request.scope(), kLagLimit, orphans);
+        case GroupsRequest::COPY:
+            co_return co_await store_copied(std::move(request));
+        case GroupsRequest::RETRY:
+            co_return co_await spend_ticket(std::move(request));
+        case GroupsRequest::DELETE:
+            co_return co_await remove(std::move(request));
+        case GroupsRequest::TERMS:
+            co_return co_await find_terms({request.scope(), request.group()});
+        default:
+            co_return co_await change_and_describe(std::move(request));
+    }
+}
+
+// The caller then asks the queues, so the coordinator never learns the outcome of the retry.
+Task<Result<records::KafkaGroups>> LocalGroups::spend_ticket(GroupsRequest request) {
+    Once once{request.ticket(), true};
+    const auto spend = [](groups::Group&, const groups::Context&) { return Code::kNone; };
+    MR_CO_TRY_VOID(co_await run({request.scope(), request.group()}, RequestKind::kOther, spend, &once));
+    if (once.is_repeat) co_return proto::outdated_ticket(Fate::kUnknown);
+    co_return records::KafkaGroups{};
+}
+
+Task<Result<records::KafkaGroups>> LocalGroups::remove(GroupsRequest request) {
+    Once once{request.ticket()};
+    const auto step = [&once](groups::Group& group, const groups::Context&) {
+        return once.is_repeat ? Code::kNone : group.remove();
+    };
+    MR_CO_TRY_VOID(co_await run({request.scope(), request.group()}, RequestKind::kFrees, step, &once));
+    co_return records::KafkaGroups{};
+}
+
+Task<Result<records::KafkaGroups>> LocalGroups::find_terms(groups::GroupKey key) {
     records::KafkaGroups reply;
-    if (request.action() == GroupsRequest::LIST) co_return co_await list(request.scope(), kLagLimit, orphans);
-    if (request.action() == GroupsRequest::COPY) co_return co_await store_copied(std::move(request));
-    const groups::GroupKey key{request.scope(), request.group()};
-    const bool retries = request.action() == GroupsRequest::RETRY;
-    Once once{proto::ticket_of(request), retries || request.action() == GroupsRequest::CONFIGURE};
-    if (retries) {
-        // This only spends the ticket. The caller then asks the queues, so the coordinator never learns the outcome.
-        const auto spend = [](groups::Group&, const groups::Context&) { return Code::kNone; };
-        MR_CO_TRY_VOID(co_await run(key, RequestKind::kOther, spend, &once));
-        if (once.is_repeat) co_return proto::outdated_ticket(Fate::kUnknown);
-        co_return reply;
-    }
-    if (request.action() == GroupsRequest::DELETE) {
-        const auto remove = [&once](groups::Group& group, const groups::Context&) {
-            return once.is_repeat ? Code::kNone : group.remove();
-        };
-        MR_CO_TRY_VOID(co_await run(key, RequestKind::kFrees, remove, &once));
-        co_return reply;
-    }
-    if (request.action() == GroupsRequest::TERMS) {
-        const auto look = [&](groups::Group& group, const groups::Context&) {
-            if (group.exists()) *reply.add_groups() = to_terms(key, group);
-            // The permissions depend on these too.
-            for (const auto& [id, offsets] : group.offsets()) add_named(*reply.mutable_groups(0), id, offsets.name);
-            return Code::kNone;
-        };
-        MR_CO_TRY_VOID(co_await run(key, RequestKind::kOther, look));
-        co_return reply;
-    }
+    const auto look = [&](groups::Group& group, const groups::Context&) {
+        if (group.exists()) *reply.add_groups() = to_terms(key, group);
+        // The permissions depend on these too.
+        for (const auto& [id, offsets] : group.offsets()) add_named(*reply.mutable_groups(0), id, offsets.name);
+        return Code::kNone;
+    };
+    MR_CO_TRY_VOID(co_await run(key, RequestKind::kOther, look));
+    co_return reply;
+}
+
+Task<Result<records::KafkaGroups>> LocalGroups::change_and_describe(GroupsRequest request) {
     for (const auto& topic : request.topics()) MR_CO_TRY_VOID(check_topic_name(topic.name()));
+    const groups::GroupKey key{request.scope(), request.group()};
+    Once once{request.ticket(), request.action() == GroupsRequest::CONFIGURE};
+    records::KafkaGroups reply;
     const bool changes = request.action() != GroupsRequest::DESCRIBE;
     const bool only_configures = request.action() == GroupsRequest::CONFIGURE;
     bool is_taken = false;
@@ -495,7 +522,11 @@ Task<Result<records::KafkaGroups>> LocalGroups::answer(GroupsRequest request) {
     if (is_taken)
         co_return Error{ErrorCode::kAlreadyExists,
                         "Kafka group '" + key.scope + "/" + escaped_group_id(key.id) + "' exists already"};
-    if (refusal) co_return Error{ErrorCode::kFailedPrecondition, refusal.why};
+    if (refusal) {
+        const bool is_last = request.action() == GroupsRequest::REMOVE_TOPICS && refusal.code == Code::kInvalidRequest;
+        co_return Error{ErrorCode::kFailedPrecondition, refusal.why}.because(is_last ? ErrorReason::kLastTopic
+                                                                                     : ErrorReason::kNone);
+    }
     if (!only_configures && (changes || !request.only_checks())) co_await add_lags(*reply.mutable_groups(0));
     co_return reply;
 }

@@ -67,6 +67,11 @@ private:
     Task<Result<void>> run(groups::GroupKey key, RequestKind kind,
                            std::function<Code(groups::Group&, const groups::Context&)> step, Once* once = nullptr);
     Task<Result<records::KafkaGroups>> issue_ticket(groups::GroupKey key);
+    Task<Result<records::KafkaGroups>> spend_ticket(records::KafkaGroupsRequest request);
+    Task<Result<records::KafkaGroups>> remove(records::KafkaGroupsRequest request);
+    Task<Result<records::KafkaGroups>> find_terms(groups::GroupKey key);
+    // Serves DESCRIBE, and the changes whose reply describes the group.
+    Task<Result<records::KafkaGroups>> change_and_describe(records::KafkaGroupsRequest request);
     Task<Result<records::KafkaGroups>> drop_scope(std::string scope);
     Task<records::KafkaGroups> list(std::string scope, std::chrono::seconds limit, std::set<Orphan>& orphans);
     Task<Result<records::KafkaGroups>> store_copied(records::KafkaGroupsRequest request);

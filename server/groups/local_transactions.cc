@@ -96,7 +96,7 @@ Task<Result<records::KafkaGroups>> LocalGroups::issue_transaction_ticket(groups:
     const Loop& any = *shared_.loops.front();
     records::KafkaGroups reply;
     const auto look = [&reply](groups::TransactionalId& id, const groups::Context&) {
-        proto::set_ticket(reply, transaction_ticket(id.head()));
+        reply.set_ticket(transaction_ticket(id.head()));
         return Code::kNone;
     };
     if (co_await on_loop(any.home_of(groups::container_of_group(key, any.shard.containers().size())),

@@ -57,7 +57,8 @@ Task<Result<void>> GroupAdmin::check_settings(const Caller& caller, Request& req
     if (request.group().empty()) co_return Error{ErrorCode::kInvalidArgument, "a group's id cannot be empty"};
     if (co_await is_missing_scope(shared_, scope))
         co_return Error{ErrorCode::kFailedPrecondition,
-                        "the scope " + scope + " does not exist. Run 'millrace scope create " + scope + "'"};
+                        "the scope " + scope + " does not exist. Run 'millrace scope create " + scope + "'"}
+            .because(ErrorReason::kNoScope);
     groups::GroupSettings asked{request.settings().begin(), request.settings().end()};
     // The tools leave this to the server, because only that knows the level.
     if (request.action() == Request::CREATE_SHARE && allows_named_topics(shared_))
@@ -162,10 +163,12 @@ Task<Result<void>> GroupAdmin::suspend_queues(std::string scope, std::string gro
     (void)co_await refresh_queues(std::move(scope), std::move(group));
     if (locks == 0)
         co_return Error{ErrorCode::kUnavailable,
-                        "workers may hold records, because " + all.troubles(0) + ". Try again, or force the change"};
+                        "workers may hold records, because " + all.troubles(0) + ". Try again, or force the change"}
+            .because(ErrorReason::kRecordsLocked);
     co_return Error{ErrorCode::kFailedPrecondition,
                     "workers hold " + counted(locks, "record") +
-                        " of the share group. Stop them, and wait until their locks have ended, or force the change"};
+                        " of the share group. Stop them, and wait until their locks have ended, or force the change"}
+        .because(ErrorReason::kRecordsLocked);
 }
 
 GroupAdmin::Answer GroupAdmin::retry_dead_records(Request request, std::set<std::string> topics) {
@@ -176,7 +179,7 @@ GroupAdmin::Answer GroupAdmin::retry_dead_records(Request request, std::set<std:
     to_queues.set_only_checks(true);
     records::KafkaGroups all = co_await ask_partitions(to_queues, topics);
     // The caller's ticket is spent only now, so the queues' tickets belong to the group that the caller saw.
-    if (proto::ticket_of(request) != 0) MR_CO_TRY_VOID(co_await ask_owner(std::move(request)));
+    if (request.ticket() != 0) MR_CO_TRY_VOID(co_await ask_owner(std::move(request)));
     to_queues.set_only_checks(false);
     std::map<std::uint64_t, records::KafkaGroup::Topic*> named;
     for (const records::KafkaQueue& queue : all.queues()) {
@@ -186,7 +189,7 @@ GroupAdmin::Answer GroupAdmin::retry_dead_records(Request request, std::set<std:
         topic->set_id(queue.topic_id());
         records::KafkaGroup::Partition& partition = *topic->add_partitions();
         partition.set_index(queue.index());
-        proto::set_ticket(partition, proto::ticket_of(queue));
+        partition.set_ticket(queue.ticket());
     }
     if (!named.empty()) all = co_await ask_partitions(std::move(to_queues), topics);
     all.clear_queues();

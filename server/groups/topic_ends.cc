@@ -7,7 +7,7 @@
 
 #include "common/model/offset_gap.h"
 #include "common/runtime/at_once.h"
-#include "proto/controller/kafka_groups.h"
+#include "proto/controller/methods.h"
 #include "segmentstore/state/partitions.h"
 
 namespace millrace::kafka::group_service {

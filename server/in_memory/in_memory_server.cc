@@ -4,7 +4,7 @@
 #include <atomic>
 #include <utility>
 
-#include "proto/controller/kafka_groups.h"
+#include "proto/controller/methods.h"
 #include "server/frontend/share_creation.h"
 #include "server/in_memory/client_ends.h"
 

@@ -6,7 +6,7 @@
 #include "common/keyvalue/testing/fake_engine.h"
 #include "common/metadata/embedded/embedded_metadata_store.h"
 #include "controller/server/controller.h"
-#include "proto/controller/kafka_groups.h"
+#include "proto/controller/methods.h"
 #include "proto/controller/queue_calls.h"
 #include "segmentstore/store/load_reporter.h"
 #include "segmentstore/store/segment_store.h"

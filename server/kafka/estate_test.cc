@@ -4,7 +4,7 @@
 // Method: count requests and bytes at a size and at ten times that size.
 #include <map>
 
-#include "proto/controller/kafka_groups.h"
+#include "proto/controller/methods.h"
 #include "proto/records/kafka_groups.pb.h"
 #include "proto/records/topic_calls.pb.h"
 #include "server/kafka/testing/rig/port_fixture.h"

@@ -3,7 +3,7 @@
 // Kafka's groups through the port, and the call that the command line uses for them.
 #include "common/base/base64.h"
 #include "common/telemetry/metrics.h"
-#include "proto/controller/kafka_groups.h"
+#include "proto/controller/methods.h"
 #include "proto/records/kafka_groups.pb.h"
 #include "segmentstore/groups/group.h"
 #include "segmentstore/groups/group_log.h"

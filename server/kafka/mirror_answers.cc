@@ -6,7 +6,6 @@
 #include "common/kafka/mirror_names.h"
 #include "common/runtime/at_once.h"
 #include "proto/controller/controller.pb.h"
-#include "proto/controller/copy_calls.h"
 #include "proto/controller/methods.h"
 #include "proto/records/bookmarks.pb.h"
 #include "proto/records/copy_calls.pb.h"
@@ -24,13 +23,11 @@ void add_fact(MirrorSettings& settings, std::string_view name, std::string value
                         .config_type = ConfigType::kString});
 }
 
-template <class Reply>
-Task<Result<Reply>> call_as_mirror(Exchange& exchange, proto::Listed method,
-                                   const google::protobuf::MessageLite& request) {
-    const std::string path = method.row.path();
-    co_return co_await exchange.shared().control.call<Reply>(path, request.SerializeAsString(),
-                                                             Deadline::after(exchange.clock(), Control::kReadLimit),
-                                                             exchange.caller().credentials);
+template <class Request, class Reply>
+Task<Result<Reply>> call_as_mirror(Exchange& exchange, const proto::Call<Request, Reply>& method,
+                                   const Request& request) {
+    return exchange.shared().control.call(method, request, Deadline::after(exchange.clock(), Control::kReadLimit),
+                                          exchange.caller().credentials);
 }
 
 Task<Result<void>> add_reader_groups(Exchange& exchange, std::string scope, MirrorSettings& settings) {
@@ -42,7 +39,7 @@ Task<Result<void>> add_reader_groups(Exchange& exchange, std::string scope, Mirr
         controller_api::ReaderGroupInfo group;
         group.set_scope(scope);
         group.set_readergroup(name);
-        const Result<Config> found = co_await call_as_mirror<Config>(exchange, "getReaderGroupConfig", group);
+        const Result<Config> found = co_await call_as_mirror(exchange, proto::kGetReaderGroupConfigMethod, group);
         if (!found) co_return found.error().is(ErrorCode::kPermissionDenied) ? ok() : found.error();
         if (found->status() == Config::FAILURE) co_return unread;
         for (const controller_api::StreamCut& cut : found->config().startingstreamcuts()) {
@@ -54,7 +51,7 @@ Task<Result<void>> add_reader_groups(Exchange& exchange, std::string scope, Mirr
     controller_api::StreamsInScopeRequest request;
     request.mutable_scope()->set_scope(scope);
     for (;;) {
-        MR_CO_TRY(const Page page, co_await call_as_mirror<Page>(exchange, "listStreamsInScope", request));
+        MR_CO_TRY(const Page page, co_await call_as_mirror(exchange, proto::kListStreamsInScopeMethod, request));
         if (page.streams().empty()) co_return page.status() == Page::FAILURE ? unread : ok();
         std::vector<std::string> names;
         for (const controller_api::StreamInfo& one : page.streams()) {
@@ -69,8 +66,7 @@ Task<Result<void>> add_bookmarks(Exchange& exchange, std::string scope, MirrorSe
     records::BookmarksRequest request;
     request.set_scope(scope);
     do {
-        MR_CO_TRY(const auto page,
-                  co_await call_as_mirror<records::Bookmarks>(exchange, "/millrace.Cluster/listBookmarks", request));
+        MR_CO_TRY(const auto page, co_await call_as_mirror(exchange, proto::kListBookmarksMethod, request));
         for (const records::Bookmark& one : page.bookmarks()) {
             for (const records::BookmarkPosition& position : one.positions()) {
                 if (!one.has_reader() && position.scope() == scope)
@@ -139,8 +135,7 @@ Task<ListOffsetsResponse> list_by_age(Exchange& exchange, ListOffsetsRequest req
         if (is_valid) {
             question.set_scope(topic->stream.scope);
             question.set_stream(topic->stream.stream);
-            found = co_await exchange.shared().control.call<records::Copy>(proto::kDescribeCopyMethod,
-                                                                           question.SerializeAsString(), deadline);
+            found = co_await exchange.shared().control.call(proto::kDescribeCopyMethod, question, deadline);
         }
         for (int i = 0; auto& one : answers) {
             const std::int64_t young = std::exchange(one.offset, -1);

@@ -12,7 +12,6 @@
 #include "common/model/topic_limits.h"
 #include "controller/service/protocol.h"
 #include "proto/controller/methods.h"
-#include "proto/controller/topic_calls.h"
 #include "proto/records/topic_calls.pb.h"
 #include "server/kafka/testing/rig/sharer.h"
 #include "server/kafka/testing/rig/stream_client.h"

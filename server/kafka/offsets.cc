@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "common/telemetry/audit.h"
-#include "proto/controller/topic_calls.h"
+#include "proto/controller/methods.h"
 #include "proto/records/topic_calls.pb.h"
 #include "server/kafka/handlers.h"
 #include "server/kafka/mirror_answers.h"
@@ -120,8 +120,8 @@ Task<DeleteRecordsResponse::Topic> delete_records(Exchange& exchange, DeleteReco
         request.set_scope(caller.scope);
         request.set_topic(asked.name);
         request.set_id(found.topic->id);
-        const auto done = co_await exchange.shared().control.call<records::Topic>(
-            proto::kTruncateTopicMethod, request.SerializeAsString(), deadline, caller.credentials);
+        const auto done =
+            co_await exchange.shared().control.call(proto::kTruncateTopicMethod, request, deadline, caller.credentials);
         if (!done) fail_remaining(targets, failure_of(done.error(), Code::kOffsetOutOfRange));
         if (done) truncated = exchange.shared().topics.to_topic(caller.scope, *done);
         if (std::ranges::any_of(found.topic->partitions, &Topic::Partition::prelude_bytes))

@@ -9,7 +9,6 @@
 
 #include "proto/controller/controller.pb.h"
 #include "proto/controller/methods.h"
-#include "proto/controller/topic_calls.h"
 #include "proto/records/topic_calls.pb.h"
 #include "server/kafka/handlers.h"
 #include "server/kafka/replicas.h"
@@ -28,10 +27,9 @@ records::TopicRequest request_for(const Exchange& exchange, const std::string& t
     return request;
 }
 
-Task<Result<records::Topic>> call_as_user(Exchange& exchange, std::string_view method,
+Task<Result<records::Topic>> call_as_user(Exchange& exchange, const proto::TopicCall& method,
                                           const records::TopicRequest& request, Deadline deadline) {
-    return exchange.shared().control.call<records::Topic>(method, request.SerializeAsString(), deadline,
-                                                          exchange.caller().credentials);
+    return exchange.shared().control.call(method, request, deadline, exchange.caller().credentials);
 }
 
 Failure check_name(const std::string& topic) {
@@ -75,9 +73,7 @@ Task<FoundTopic> create_topic(Exchange& exchange, records::TopicRequest request,
     if (!made && made.error().is(ErrorCode::kNotFound) && request.scope() == shared.options.scope) {
         pravega::ScopeInfo scope;
         scope.set_scope(request.scope());
-        const std::string method = proto::controller_method("createScope");
-        const auto status =
-            co_await shared.control.call<pravega::CreateScopeStatus>(method, scope.SerializeAsString(), deadline);
+        const auto status = co_await shared.control.call(proto::kCreateScopeMethod, scope, deadline);
         if (!status) co_return FoundTopic{.failure = failure_of(status.error())};
         made = co_await call_as_user(exchange, proto::kCreateTopicMethod, request, deadline);
     }

@@ -7,7 +7,7 @@
 #include "common/base/base64.h"
 #include "common/telemetry/metrics.h"
 #include "common/wire/transaction_steps.h"
-#include "proto/controller/kafka_groups.h"
+#include "proto/controller/methods.h"
 #include "proto/controller/ticket.h"
 #include "proto/records/kafka_groups.pb.h"
 #include "segmentstore/groups/change.h"
@@ -136,7 +136,7 @@ protected:
     Result<records::KafkaGroups> operate(Action::Action action, const std::string& id = "",
                                          const std::string& user = "", proto::Ticket ticket = 0) {
         Action request;
-        if (ticket != 0) proto::set_ticket(request, ticket);
+        if (ticket != 0) request.set_ticket(ticket);
         request.set_action(action);
         request.set_scope("kafka");
         request.set_group(id);
@@ -371,7 +371,7 @@ TEST_P(KafkaTransactions, ALateAbortSparesTheNextTransaction) {
     Client& client = begin_with_topics();
     Transactor one = started(client);
     work(client, one, 1);
-    const proto::Ticket ticket = proto::ticket_of(operate(Action::TRANSACTION_TICKET, "id").value());
+    const proto::Ticket ticket = operate(Action::TRANSACTION_TICKET, "id").value().ticket();
     EXPECT_TRUE(operate(Action::ABORT_TRANSACTION, "id", "", ticket).ok());
     one = started(client);
     work(client, one, 1);

@@ -9,6 +9,7 @@
 #include "common/base/crc32c.h"
 #include "common/base/text.h"
 #include "common/base/transient.h"
+#include "proto/controller/methods.h"
 #include "segmentstore/storage/object_name.h"
 #include "segmentstore/storage/refusal.h"
 
@@ -46,7 +47,7 @@ Task<Result<Status>> ClusterOperator::ask(std::string_view method, std::string r
 }
 
 Task<Result<Status>> ClusterOperator::change(cluster::Change change) {
-    Result<Status> status = co_await ask(cluster::kChangeMethod, encode(change));
+    Result<Status> status = co_await ask(proto::kChangeMethod, encode(change));
     if (status || !status.error().is(ErrorCode::kUnsupported)) co_return status;
     co_return Error{ErrorCode::kUnsupported,
                     "the controller does not know this command: it is an older Millrace, or another program. Name an "
@@ -62,7 +63,7 @@ Result<void> ClusterOperator::note_wait(const Obstacles& obstacles, Deadline dea
 
 Task<Result<Status>> ClusterOperator::wait_until(Condition condition, Deadline deadline) {
     for (;;) {
-        Result<Status> status = co_await ask(cluster::kStatusMethod, "");
+        Result<Status> status = co_await ask(proto::kStatusMethod, "");
         if (is_refused(status) || (!status && status.error().is(ErrorCode::kUnsupported))) co_return status;
         const Obstacles obstacles = status ? condition(*status) : Obstacles{status.error().detail()};
         if (obstacles.empty()) co_return status;

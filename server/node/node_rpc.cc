@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/node/node_rpc.h"
 
+#include <algorithm>
 #include <utility>
 
+#include "common/base/error_reasons.h"
+#include "common/base/feature_level.h"
 #include "common/load/load_report.h"
 #include "proto/controller/controller.pb.h"
 #include "proto/controller/methods.h"
@@ -13,8 +16,10 @@ namespace {
 namespace controller_pb = io::pravega::controller::stream::api::grpc::v1;
 
 const std::string kWantedHeader = "millrace-wanted-1";
-// The caller recognises a refusal by this text, which the name of the refusing node follows.
+// The name of the refusing node follows. Nodes of 0.7 recognise a refusal by these words.
 constexpr std::string_view kRefusal = "the call is not for ";
+
+constexpr Feature kReasonsTravel{7};
 
 bool is_loopback_host(std::string_view host) {
     return host == "localhost" || host == "::1" || host.starts_with("127.");
@@ -39,10 +44,15 @@ public:
         // A node of another cluster refuses the login before it reads the name.
         if (!reply && reply.error().is(ErrorCode::kUnauthenticated)) co_await reconnect(used);
         if (reply || !reply.error().is(ErrorCode::kUnavailable)) co_return reply;
-        const std::size_t refusal = reply.error().detail().find(kRefusal);
-        if (refusal == std::string::npos) co_return reply;
-        const std::string finding = reply.error().detail().substr(refusal + kRefusal.size()) + " answers at " +
-                                    target_.to_string() + ", not " + view_.name_of(node);
+        if (!reply.error().is(ErrorReason::kWrongNode)) {
+            // A node of 0.7 gives no reason. Closing the channel would end other calls.
+            const bool may_be_old = !allows(view_.state().settings.level, kReasonsTravel);
+            if (may_be_old && reply.error().fate() == Fate::kUnknown && gate_.inside() == 1) co_await reconnect(used);
+            co_return reply;
+        }
+        const std::string& said = reply.error().detail();
+        const std::string finding = said.substr(std::min(said.rfind(kRefusal) + kRefusal.size(), said.size())) +
+                                    " answers at " + target_.to_string() + ", not " + view_.name_of(node);
         view_.strangers().note(node, cluster::Strangers::Port::kController, finding);
         co_await reconnect(used);
         co_return Error{ErrorCode::kUnavailable, finding};
@@ -122,7 +132,7 @@ Task<Result<std::unique_ptr<rpc::Server>>> NodeRpc::serve(Endpoint listen, std::
 
 Task<Result<std::string>> NodeRpc::answer(const rpc::Handler& handler, rpc::Request request) const {
     if (request.metadata.at(kWantedHeader) == name_) co_return co_await handler(std::move(request));
-    co_return Error{ErrorCode::kUnavailable, std::string{kRefusal} + name_};
+    co_return Error{ErrorCode::kUnavailable, std::string{kRefusal} + name_}.because(ErrorReason::kWrongNode);
 }
 
 Task<Result<std::string>> NodeRpc::answer_after_hold(const rpc::Handler& create, const rpc::Handler& look_up,

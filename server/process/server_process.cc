@@ -17,7 +17,7 @@
 #include "common/telemetry/metrics.h"
 #include "common/telemetry/stray_clients.h"
 #include "controller/server/controller.h"
-#include "proto/controller/kafka_groups.h"
+#include "proto/controller/methods.h"
 #include "proto/controller/queue_calls.h"
 #include "server/os/exit_codes.h"
 #include "server/os/files.h"

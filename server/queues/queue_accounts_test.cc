@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <set>
 
+#include "proto/controller/methods.h"
 #include "proto/controller/ticket.h"
 #include "server/kafka/testing/rig/queue_rig.h"
 #include "server/queues/queue_service.h"
@@ -170,7 +171,7 @@ TEST_F(QueueAccounts, ALateRetryBetweenNodesHasNoEffect) {
         const records::KafkaQueue queue = ask_queues(request).queues().at(0);
         request.set_only_checks(false);
         request.mutable_topics(0)->set_id(queue.topic_id());
-        proto::set_ticket(*request.mutable_topics(0)->add_partitions(), proto::ticket_of(queue));
+        request.mutable_topics(0)->add_partitions()->set_ticket(queue.ticket());
         return request;
     };
     const GroupCall repeated = prepare();

@@ -35,7 +35,7 @@ Task<records::KafkaGroups> administer_queues(Shared& shared, LocalGroups& local,
     co_await shared.topics.refresh();
     for (const records::KafkaGroup::Topic& named : request.topics()) {
         if (!check_topic_name(named.name())) continue;
-        for (const auto& one : named.partitions()) tickets[{named.id(), one.index()}] = proto::ticket_of(one);
+        for (const auto& one : named.partitions()) tickets[{named.id(), one.index()}] = one.ticket();
         const Result<TopicHandle> topic = co_await shared.topics.find(request.scope(), named.name());
         for (std::size_t index = 0; topic && index < (*topic)->partitions.size(); ++index) {
             const ClusterMap::Node* const node = cluster.server_of((*topic)->partitions[index].container.number());
@@ -68,7 +68,7 @@ Task<records::KafkaGroups> administer_queues(Shared& shared, LocalGroups& local,
         records::KafkaQueue& queue = *reply.add_queues();
         if (request.only_checks()) {
             queue.set_topic(name.topic->name);
-            proto::set_ticket(queue, ticket);
+            queue.set_ticket(ticket);
         }
         queue.set_topic_id(name.topic->id);
         queue.set_index(name.index);

@@ -9,6 +9,7 @@
 #include "common/runtime/at_once.h"
 #include "common/telemetry/audit.h"
 #include "proto/controller/queue_calls.h"
+#include "proto/controller/typed_calls.h"
 
 namespace millrace::kafka::queue_service {
 namespace {
@@ -104,8 +105,8 @@ Task<Result<std::string>> QueueCalls::handle(rpc::Request call) {
     if (auth::Authenticator* const authenticator = shared_.options.authenticator) {
         MR_CO_TRY(caller.identity, co_await authenticator->authenticate(caller.credentials));
     }
-    Request request;
-    if (!request.ParseFromString(call.body) || !Request::Action_IsValid(request.action()))
+    MR_CO_TRY(Request request, proto::parse_request(proto::kKafkaQueuesMethod, call));
+    if (!Request::Action_IsValid(request.action()))
         co_return Error{ErrorCode::kInvalidArgument, "the request is not a QueueRequest"};
     MR_CO_TRY(const std::vector<Receipt> receipts, check_queue_request(request));
     caller.scope = request.scope();

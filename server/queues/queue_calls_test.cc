@@ -5,6 +5,7 @@
 
 #include "client/queue/queue_calls.h"
 #include "common/sim/probes.h"
+#include "proto/controller/methods.h"
 #include "proto/controller/queue_calls.h"
 #include "proto/records/queue_calls.pb.h"
 #include "server/kafka/testing/rig/sharer.h"

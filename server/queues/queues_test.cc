@@ -4,6 +4,7 @@
 #include <set>
 
 #include "common/telemetry/metrics.h"
+#include "proto/controller/methods.h"
 #include "server/kafka/testing/rig/queue_rig.h"
 #include "server/kafka/testing/transactor.h"
 #include "server/queues/queue_service.h"

@@ -3,13 +3,12 @@
 // Millrace's own routes about the server and about one stream, under /api/v1.
 #include <algorithm>
 
+#include "client/control/call_into.h"
 #include "client/streams/stream_admin.h"
 #include "client/streams/topic_calls.h"
 #include "common/base/text.h"
 #include "common/telemetry/metrics.h"
 #include "controller/stream/epoch.h"
-#include "proto/controller/copy_calls.h"
-#include "proto/controller/refusal_reason.h"
 #include "server/frontend/status_json.h"
 #include "server/frontend/stream_json.h"
 #include "server/frontend/version.h"
@@ -56,11 +55,7 @@ Task<Result<records::History>> fetch_history(Call& call, std::int64_t epochs_max
     request.set_from_ms(from_ms);
     request.set_until_ms(until_ms);
     request.set_epochs_max(static_cast<std::uint32_t>(epochs_max));
-    MR_CO_TRY(const std::string reply,
-              co_await call.client.controller.call("/millrace.Cluster/getHistory", request.SerializeAsString()));
-    records::History history;
-    if (!history.ParseFromString(reply)) co_return Error{ErrorCode::kInternal, "the stream's history is malformed"};
-    co_return history;
+    co_return co_await client::ask(call.client.controller, proto::kHistoryMethod, std::move(request));
 }
 
 Answer get_open_api(Call&) {
@@ -81,7 +76,7 @@ Answer who_am_i(Call& call) {
 }
 
 Answer get_cluster(Call& call) {
-    MR_CO_TRY(const std::string reply, co_await call.client.controller.call(std::string{cluster::kStatusMethod}, ""));
+    MR_CO_TRY(const std::string reply, co_await call.client.controller.call(std::string{proto::kStatusMethod}, ""));
     MR_CO_TRY(const cluster::Status status, cluster::decode_status(reply));
     co_return json_text_reply(status_as_json(status));
 }
@@ -119,11 +114,11 @@ Answer describe_stream(Call& call) {
     SegmentRates rates;
     if (with_rates) {
         const std::string request = encode(cluster::RatesRequest{.stream = call.stream().to_string()});
-        MR_CO_TRY(const auto reply, co_await call.client.controller.call(std::string{cluster::kRatesMethod}, request));
+        MR_CO_TRY(const auto reply, co_await call.client.controller.call(std::string{proto::kRatesMethod}, request));
         if (auto known = cluster::decode_segment_rates(reply, call.stream())) rates = std::move(*known);
     }
     std::string text = description_json(call.stream(), description, std::nullopt, std::move(rates));
-    const std::string source = proto::added_text(config, proto::kCopyOfField);
+    const std::string& source = config.copy_of();
     MR_CO_TRY(const bool with_tail, flag_in(call, "tail"));
     if (source.empty() && !with_tail) co_return json_text_reply(std::move(text));
     Json json = Json::parse(text);
@@ -158,7 +153,7 @@ Answer get_heatmap(Call& call) {
     MR_CO_TRY(const StreamConfig config, co_await call.client.controller.configuration(stream));
     const std::string request = encode(cluster::HeatmapRequest{.stream = stream});
     MR_CO_TRY(const std::string reply,
-              co_await call.client.controller.call(std::string{cluster::kHeatmapMethod}, request));
+              co_await call.client.controller.call(std::string{proto::kHeatmapMethod}, request));
     MR_CO_TRY(cluster::Heatmap heatmap, cluster::decode_heatmap(reply));
     clip_columns(heatmap.columns, since_ms);
     // A full heatmap has 15,000 bands, which would hold up the event loop.

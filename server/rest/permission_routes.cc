@@ -5,7 +5,6 @@
 
 #include "client/control/call_into.h"
 #include "common/auth/rules.h"
-#include "proto/controller/group_owner.h"
 #include "server/frontend/kafka_groups.h"
 #include "server/rest/routes.h"
 
@@ -38,11 +37,11 @@ Task<Result<bool>> may_change_group(Call& call, std::string group) {
         api::ReaderGroupInfo request;
         request.set_scope(call.scope());
         request.set_readergroup(group);
-        proto::set_group_owner(request, "");  // asks for it
+        request.set_owner("");  // asks for it
         api::ReaderGroupConfigResponse reply;
-        MR_CO_TRY_VOID(co_await client::call_into(call.client.controller, "getReaderGroupConfig",
+        MR_CO_TRY_VOID(co_await client::call_into(call.client.controller, proto::kGetReaderGroupConfigMethod,
                                                   call.client.controller.normally(), request, reply));
-        owner = proto::group_owner(reply);
+        if (reply.has_owner()) owner = reply.owner();
         for (const auto& cut : reply.config().startingstreamcuts())
             streams.push_back({cut.streaminfo().scope(), cut.streaminfo().stream()});
     }

@@ -8,7 +8,6 @@
 #include "client/streams/stream_admin.h"
 #include "common/base/text.h"
 #include "common/runtime/at_once.h"
-#include "proto/controller/create_id.h"
 #include "server/frontend/json_text.h"
 #include "server/rest/pravega_config.h"
 #include "server/rest/routes.h"
@@ -35,8 +34,8 @@ std::int64_t count_divided(const records::History::Epoch& from, const records::H
 Task<Result<pb::StreamConfig>> stored_config(client::ControllerClient& controller, StreamName stream) {
     const pb::StreamInfo request = stream_info(stream);
     pb::StreamConfig config;
-    const auto called =
-        co_await client::call_into(controller, "getStreamConfiguration", controller.normally(), request, config);
+    const auto called = co_await client::call_into(controller, proto::kGetStreamConfigurationMethod,
+                                                   controller.normally(), request, config);
     if (called) co_return config;
     co_return called.error().is(ErrorCode::kNotFound) ? missing("stream " + stream.to_string()) : called.error();
 }
@@ -63,7 +62,7 @@ Answer get_scope(Call& call) {
     request.set_scope(call.scope());
     pb::ExistsResponse reply;
     const auto called =
-        co_await client::call_into(controller, "checkScopeExists", controller.normally(), request, reply);
+        co_await client::call_into(controller, proto::kCheckScopeExistsMethod, controller.normally(), request, reply);
     if (!called) co_return called.error();
     if (!reply.exists()) co_return missing("scope " + call.scope());
     co_return json_reply({{"scopeName", call.scope()}});
@@ -113,9 +112,10 @@ Answer create_stream(Call& call) {
     const StreamName stream{call.scope(), name};
     MR_CO_TRY(pb::StreamConfig config, read_stream_request(stream, call.body));
     client::ControllerClient& controller = call.client.controller;
-    proto::set_create_id(config, controller.new_create_id());
+    config.set_create_id(controller.new_create_id());
     pb::CreateStreamStatus reply;
-    const auto called = co_await client::call_into(controller, "createStream", controller.normally(), config, reply);
+    const auto called =
+        co_await client::call_into(controller, proto::kCreateStreamMethod, controller.normally(), config, reply);
     if (!called) co_return called.error();
     switch (reply.status()) {
         case pb::CreateStreamStatus::SUCCESS:
@@ -141,7 +141,8 @@ Answer update_stream(Call& call) {
     MR_CO_TRY(const pb::StreamConfig config, read_stream_request(stream, call.body));
     client::ControllerClient& controller = call.client.controller;
     pb::UpdateStreamStatus reply;
-    const auto called = co_await client::call_into(controller, "updateStream", controller.normally(), config, reply);
+    const auto called =
+        co_await client::call_into(controller, proto::kUpdateStreamMethod, controller.normally(), config, reply);
     if (!called) co_return called.error();
     switch (reply.status()) {
         case pb::UpdateStreamStatus::SUCCESS:

@@ -5,6 +5,7 @@
 #include <map>
 #include <set>
 
+#include "client/control/call_into.h"
 #include "common/schema/registry_terms.h"
 #include "server/frontend/json_text.h"
 #include "server/frontend/version.h"
@@ -229,11 +230,7 @@ Task<Result<SchemaReply>> ask_registry(Call& call, SchemaRequest request) {
 
 Task<Result<SchemaReply>> ask_registry(client::ClientCore& client, std::string scope, SchemaRequest request) {
     request.set_scope(std::move(scope));
-    MR_CO_TRY(const std::string body,
-              co_await client.controller.call(std::string{schema::method_for(request)}, request.SerializeAsString()));
-    SchemaReply reply;
-    if (!reply.ParseFromString(body)) co_return Error{ErrorCode::kInternal, "the registry's reply is malformed"};
-    co_return reply;
+    return client::ask(client.controller, proto::call_for(request), request);
 }
 
 Answer list_schema_types(Call&) { co_return json_text_reply(R"(["AVRO","JSON","PROTOBUF"])"); }

@@ -236,7 +236,7 @@ Task<Result<std::string>> Sampler::call(std::string method, std::string body) {
 
 Task<Result<void>> Sampler::measure_throughput() {
     MR_CO_TRY(const std::string reply,
-              co_await call(std::string{cluster::kRatesMethod}, encode(cluster::RatesRequest{})));
+              co_await call(std::string{proto::kRatesMethod}, encode(cluster::RatesRequest{})));
     MR_CO_TRY(const cluster::Rates rates, cluster::decode_rates(reply));
     Throughput sample{runtime_.clock.wall_now().time_since_epoch().count(), {}};
     for (const cluster::Rates::Stream& one : rates.streams) {

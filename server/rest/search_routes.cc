@@ -12,8 +12,7 @@
 #include "common/load/rates.h"
 #include "common/model/topic.h"
 #include "common/runtime/at_once.h"
-#include "proto/controller/copy_calls.h"
-#include "proto/controller/refusal_reason.h"
+#include "proto/controller/methods.h"
 #include "server/frontend/group_json.h"
 #include "server/frontend/json_text.h"
 #include "server/rest/group_lag.h"
@@ -159,7 +158,7 @@ Answer search_streams(Call& call) {
     auto listed = co_await names_in_scopes<StreamName>(call, list);
     MR_CO_TRY(std::vector<StreamName> names, co_await with_granted(call, std::move(listed), "stream", configuration));
     MR_CO_TRY(const std::string reply,
-              co_await controller.call(std::string{cluster::kRatesMethod}, encode(cluster::RatesRequest{})));
+              co_await controller.call(std::string{proto::kRatesMethod}, encode(cluster::RatesRequest{})));
     MR_CO_TRY(const cluster::Rates rates, cluster::decode_rates(reply));
 
     const std::string search = stream_of_topic(lower_case(call.text("search")));
@@ -200,11 +199,8 @@ Answer search_streams(Call& call) {
             const Result<pb::StreamConfig> config = co_await stored_config(controller, page[i].stream);
             Json& tags = streams[i]["tags"] = Json::array();
             for (int at = 0; config && at < config->tags().tag_size(); ++at) tags.push_back(config->tags().tag(at));
-            for (const auto& [name, field] :
-                 {std::pair{"topic_name", proto::kTopicNameField}, {"copy_of", proto::kCopyOfField}}) {
-                if (config && !proto::added_text(*config, field).empty())
-                    streams[i][name] = proto::added_text(*config, field);
-            }
+            if (config && !config->topic_name().empty()) streams[i]["topic_name"] = config->topic_name();
+            if (config && !config->copy_of().empty()) streams[i]["copy_of"] = config->copy_of();
         }
         if (!has_sizes) co_return ok();
         // One segment without a store must not hide the other streams.

@@ -4,7 +4,8 @@
 #include <memory>
 
 #include "common/runtime/crossing.h"
-#include "proto/controller/topic_calls.h"
+#include "proto/controller/methods.h"
+#include "proto/records/overview.pb.h"
 #include "proto/records/topic_calls.pb.h"
 #include "server/topics/failure.h"
 
@@ -61,7 +62,7 @@ Task<Result<std::int64_t>> Control::take_producer_id() {
         const Deadline deadline = Deadline::after(main_.clock, kReadLimit);
         const Permits::Permit turn = co_await id_turn_.take();
         while (ids_left_ <= 0) {
-            MR_CO_TRY(const auto block, co_await call<records::ProducerIds>(proto::kProducerIdsMethod, "", deadline));
+            MR_CO_TRY(const auto block, co_await call(proto::kProducerIdsMethod, records::NoFields{}, deadline));
             next_id_ = block.first();
             ids_left_ = block.count();
         }

@@ -14,6 +14,7 @@
 #include "common/runtime/gate.h"
 #include "common/runtime/permits.h"
 #include "common/runtime/runtime.h"
+#include "proto/controller/typed_calls.h"
 #include "server/topics/options.h"
 
 namespace millrace::kafka::topic_service {
@@ -29,13 +30,11 @@ public:
 
     // Calls as `user`, whom the controller's guard then checks, or else as this node. Errors: the controller's;
     // kTimedOut [unknown]; kUnavailable [not applied].
-    template <class Reply>
-    Task<Result<Reply>> call(std::string_view method, std::string body, Deadline deadline,
+    template <class Request, class Reply>
+    Task<Result<Reply>> call(const proto::Call<Request, Reply>& method, Request request, Deadline deadline,
                              std::optional<auth::Credentials> user = std::nullopt) {
-        MR_CO_TRY(const std::string bytes, co_await send(method, std::move(body), deadline, std::move(user)));
-        Reply reply;
-        if (reply.ParseFromString(bytes)) co_return reply;
-        co_return Error{ErrorCode::kInternal, "the controller's reply is malformed", Fate::kUnknown};
+        const Result<std::string> bytes = co_await send(method, request.SerializeAsString(), deadline, std::move(user));
+        co_return proto::parse_reply(method, bytes);
     }
 
     // Like call(), but returns the reply's bytes.

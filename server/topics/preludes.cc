@@ -14,7 +14,7 @@
 #include "common/runtime/mutant.h"
 #include "common/telemetry/log.h"
 #include "common/wire/event.h"
-#include "proto/controller/topic_calls.h"
+#include "proto/controller/methods.h"
 #include "proto/records/topic_calls.pb.h"
 #include "server/frontend/stored_times.h"
 #include "server/topics/node_client.h"
@@ -157,9 +157,8 @@ Task<Result<std::optional<Span>>> Preludes::Reading::find_span() {
         request.mutable_prelude()->set_partition(asked_.partition);
         request.mutable_prelude()->set_offset(offset_);
         request.mutable_prelude()->set_from_ms(from_ms / 1000 * 1000);
-        MR_CO_TRY(const auto listed, co_await shared_.control.call<records::PreludeSegments>(
-                                         proto::kListPreludeMethod, request.SerializeAsString(),
-                                         Deadline::after(clock_, Control::kReadLimit)));
+        MR_CO_TRY(const auto listed, co_await shared_.control.call(proto::kListPreludeMethod, request,
+                                                                   Deadline::after(clock_, Control::kReadLimit)));
         std::vector<Span> spans;
         for (const auto& one : listed.segments())
             spans.push_back({SegmentId{one.id()}, one.begin(), one.end(), one.offset(), one.last_ms()});

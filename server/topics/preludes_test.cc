@@ -9,7 +9,6 @@
 #include "controller/segments/wire_segments.h"
 #include "controller/service/protocol.h"
 #include "proto/controller/methods.h"
-#include "proto/controller/topic_calls.h"
 #include "proto/records/topic_calls.pb.h"
 #include "server/kafka/testing/rig/sharer.h"
 #include "tests/sim/scoped_mutant.h"

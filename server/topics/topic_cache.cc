@@ -8,7 +8,7 @@
 
 #include "common/runtime/at_once.h"
 #include "common/runtime/crossing.h"
-#include "proto/controller/topic_calls.h"
+#include "proto/controller/methods.h"
 #include "proto/records/topic_calls.pb.h"
 
 namespace millrace::kafka::topic_service {
@@ -98,8 +98,8 @@ Task<void> TopicCache::check_version() {
     records::TopicsVersion seen;
     seen.set_version(version_.value_or(0));
     seen.set_changes(changes_);
-    const auto read = co_await control_.call<records::TopicsVersion>(
-        proto::kTopicsVersionMethod, seen.SerializeAsString(), Deadline::after(main_.clock, kCheckLimit));
+    const auto read =
+        co_await control_.call(proto::kTopicsVersionMethod, seen, Deadline::after(main_.clock, kCheckLimit));
     ++checks_done_;
     checked_.notify_all();
     const MutexLock lock{mutex_};
@@ -288,8 +288,7 @@ Task<Result<void>> TopicCache::read_topic(const std::string& scope, const std::s
     request.set_scope(scope);
     request.set_topic(stream);
     request.set_by_stream(true);
-    const auto record =
-        co_await control_.call<records::Topic>(proto::kDescribeTopicMethod, request.SerializeAsString(), deadline);
+    const auto record = co_await control_.call(proto::kDescribeTopicMethod, request, deadline);
     if (!record && !is_no_topic(record.error())) co_return record.error();
     TopicHandle topic = record ? to_topic(scope, *record) : nullptr;
     const MutexLock lock{mutex_};
@@ -339,8 +338,8 @@ Task<Result<void>> TopicCache::read_all(const std::string& scope, Generation gen
         return scopes_[scope].list ? kPageLimit : 5 * kPageLimit;
     }();
     do {
-        const auto page = co_await control_.call<records::Topics>(proto::kListTopicsMethod, request.SerializeAsString(),
-                                                                  Deadline::after(main_.clock, limit));
+        const auto page =
+            co_await control_.call(proto::kListTopicsMethod, request, Deadline::after(main_.clock, limit));
         if (!page && page.error().is(ErrorCode::kNotFound)) break;
         if (!page) co_return page.error();
         for (const records::Topic& record : page->topics()) {

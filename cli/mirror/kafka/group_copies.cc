@@ -5,9 +5,9 @@
 #include <set>
 #include <utility>
 
+#include "client/control/call_into.h"
 #include "common/base/text.h"
 #include "common/wire/messages.h"
-#include "proto/controller/kafka_groups.h"
 #include "proto/records/kafka_groups.pb.h"
 #include "server/frontend/kafka_groups.h"
 
@@ -26,12 +26,9 @@ Task<Result<void>> account_for_finished(client::ClientCore& target, records::Kaf
     });
     if (offsets.empty()) co_return ok();
     request.set_action(records::KafkaGroupsRequest::DESCRIBE);
-    const auto answer =
-        co_await target.controller.call(std::string{proto::kKafkaGroupsMethod}, request.SerializeAsString());
+    const auto answer = co_await client::ask(target.controller, proto::kKafkaGroupsMethod, request);
     if (!answer && !answer.error().is(ErrorCode::kNotFound)) co_return answer.error();
-    records::KafkaGroups reply;
-    if (answer && !reply.ParseFromString(*answer))
-        co_return Error{ErrorCode::kBadRequest, "the reply about a group is malformed"};
+    const records::KafkaGroups& reply = answer ? *answer : records::KafkaGroups::default_instance();
     PartitionNumbers reached;
     for (const records::KafkaGroup& group : reply.groups()) {
         for (const auto& topic : group.topics()) {
@@ -120,9 +117,7 @@ Task<Result<void>> GroupCopies::copy(SourceGroup source, Result<std::vector<Grou
                         "--kafka-port, or leave the groups out with --groups ''"};
     }
     if (!answer) co_return Error{answer.error()}.while_doing("copying the offsets of " + title);
-    records::KafkaGroups reply;
-    if (!reply.ParseFromString(answer->body))
-        co_return Error{ErrorCode::kBadRequest, "the reply about a group is malformed"};
+    const records::KafkaGroups& reply = *answer;
     Stored& stored = stored_[group];
     if (!reply.troubles().empty() && !stored.runs_on_copy && !context_.finishes) context_.say(reply.troubles(0));
     stored = {digest, now, !reply.troubles().empty()};

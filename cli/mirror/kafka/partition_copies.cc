@@ -8,6 +8,7 @@
 
 #include "cli/mirror/copy_calls.h"
 #include "cli/mirror/kafka/ages.h"
+#include "common/base/error_reasons.h"
 #include "common/model/copy.h"
 #include "common/runtime/at_once.h"
 #include "common/runtime/backoff.h"
@@ -438,7 +439,7 @@ Task<Result<void>> PartitionCopies::append_ready(PartitionCopy& partition) {
     buffered_bytes_ -= size;
     freed_.notify_all();
     // A finish can overtake the renewal of a note, and the copy then lacks nothing.
-    if (only_notes && !stored && stored.error().detail().find(kIsNoCopy) != std::string::npos) co_return ok();
+    if (only_notes && !stored && stored.error().is(ErrorReason::kNoCopy)) co_return ok();
     MR_CO_TRY_VOID(stored);
     if (partition.end != run.end) co_return another_mirror();
     if (*stored) partition.topic.copied_bytes += run.bytes;

@@ -4,10 +4,10 @@
 #include <algorithm>
 
 #include "cli/mirror/copy_calls.h"
+#include "client/control/call_into.h"
 #include "client/streams/segment_questions.h"
 #include "common/base/text.h"
 #include "common/runtime/at_once.h"
-#include "proto/controller/topic_calls.h"
 
 namespace millrace::mirror {
 namespace {
@@ -28,13 +28,8 @@ records::TopicRequest TargetTopics::request_for(const TopicCopy& topic) const {
     return request;
 }
 
-Task<Result<records::Topic>> TargetTopics::call(std::string_view method, records::TopicRequest request) {
-    MR_CO_TRY(const auto answer,
-              co_await target_.controller.controllers().call(std::string{method}, request.SerializeAsString(),
-                                                             target_.controller.for_workflow()));
-    records::Topic topic;
-    if (topic.ParseFromString(answer.body)) co_return topic;
-    co_return Error{ErrorCode::kBadRequest, "the controller's reply about a topic is malformed", Fate::kUnknown};
+Task<Result<records::Topic>> TargetTopics::call(const proto::TopicCall& method, records::TopicRequest request) {
+    return client::ask(target_.controller, method, std::move(request), target_.controller.for_workflow());
 }
 
 Task<Result<std::vector<std::string>>> TargetTopics::list_copies(std::function<bool(const std::string&)> is_wanted) {
@@ -42,16 +37,13 @@ Task<Result<std::vector<std::string>>> TargetTopics::list_copies(std::function<b
     records::TopicsRequest request;
     request.set_scope(scope_);
     do {
-        const auto body =
-            co_await target_.controller.call(std::string{proto::kListTopicsMethod}, request.SerializeAsString());
-        if (!body && body.error().is(ErrorCode::kNotFound)) break;
-        if (!body) co_return Error{body.error()}.while_doing("listing the target's topics");
-        records::Topics page;
-        if (!page.ParseFromString(*body)) co_return Error{ErrorCode::kBadRequest, "the list of topics is malformed"};
-        for (const records::Topic& topic : page.topics()) {
+        const auto page = co_await client::ask(target_.controller, proto::kListTopicsMethod, request);
+        if (!page && page.error().is(ErrorCode::kNotFound)) break;
+        if (!page) co_return Error{page.error()}.while_doing("listing the target's topics");
+        for (const records::Topic& topic : page->topics()) {
             if (is_wanted(topic.name())) wanted.push_back(topic.name());
         }
-        request.set_token(page.token());
+        request.set_token(page->token());
     } while (!request.token().empty());
     std::vector<std::string> copies;
     const auto look_at = [&](const std::string& name) -> Task<Result<void>> {

@@ -10,6 +10,7 @@
 
 #include "cli/mirror/kafka/partition_copies.h"
 #include "cli/mirror/kafka/source_cluster.h"
+#include "proto/controller/methods.h"
 #include "proto/records/topic_calls.pb.h"
 
 namespace millrace::mirror {
@@ -38,7 +39,7 @@ public:
 
 private:
     records::TopicRequest request_for(const TopicCopy& topic) const;
-    Task<Result<records::Topic>> call(std::string_view method, records::TopicRequest request);
+    Task<Result<records::Topic>> call(const proto::TopicCall& method, records::TopicRequest request);
     Task<Result<void>> create(records::TopicRequest request);
 
     client::ClientCore& target_;

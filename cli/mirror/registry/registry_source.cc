@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "client/control/call_into.h"
 #include "common/runtime/at_once.h"
 
 namespace millrace::mirror {
@@ -27,10 +28,7 @@ SchemaRequest request_to(SchemaRequest::Action action, const std::string& scope,
 
 // A refusal becomes kInvalidArgument.
 Task<Result<SchemaReply>> ask_target(client::ClientCore& target, SchemaRequest request) {
-    MR_CO_TRY(const std::string body,
-              co_await target.controller.call(std::string{schema::method_for(request)}, request.SerializeAsString()));
-    SchemaReply reply;
-    if (!reply.ParseFromString(body)) co_return Error{ErrorCode::kBadRequest, "the registry's reply is malformed"};
+    MR_CO_TRY(SchemaReply reply, co_await client::ask(target.controller, proto::call_for(request), request));
     if (reply.refusal() != 0) co_return schema::invalid(join({reply.reasons().begin(), reply.reasons().end()}, "; "));
     co_return reply;
 }

@@ -47,10 +47,18 @@ Result<std::string> channel_body(const grpc::ByteBuffer& buffer) {
     return body;
 }
 
-// gRPC uses this message for a call that never had a connection.
-bool certainly_never_left(const grpc::Status& status) {
-    return status.error_code() == grpc::StatusCode::UNAVAILABLE &&
-           status.error_message().find("failed to connect to all addresses") != std::string::npos;
+Metadata trailers_in(const OutgoingCall& call) {
+    Metadata trailers;
+    for (const auto& [key, value] : call.context.GetServerTrailingMetadata())
+        trailers.emplace(std::string{key.begin(), key.end()}, std::string{value.begin(), value.end()});
+    return trailers;
+}
+
+// gRPC uses this message for a call that never had a connection. A server may quote it from a call of its own.
+bool certainly_never_left(const OutgoingCall& call) {
+    return call.status.error_code() == grpc::StatusCode::UNAVAILABLE &&
+           call.status.error_message().contains("failed to connect to all addresses") &&
+           !call.context.GetServerTrailingMetadata().contains(kFateKey);
 }
 
 // Whether the status came from the server rather than from the local gRPC library.
@@ -68,7 +76,7 @@ bool from_the_server(const grpc::Status& status) {
 // gRPC itself also returns RESOURCE_EXHAUSTED, for an oversized reply or when a server runs short of memory during a
 // call. Only our server's own refusal (kRefusedKey) proves that the call had no effect.
 Fate fate_of_call(const OutgoingCall& call) {
-    if (certainly_never_left(call.status)) return Fate::kNotApplied;
+    if (certainly_never_left(call)) return Fate::kNotApplied;
     const bool refused = call.context.GetServerTrailingMetadata().contains(kRefusedKey);
     if (call.status.error_code() == grpc::StatusCode::RESOURCE_EXHAUSTED && !refused) return Fate::kUnknown;
     return fate_of(static_cast<StatusCode>(call.status.error_code()));
@@ -109,11 +117,11 @@ public:
                 co_return channel_body(done->reply);
             }
             if (from_the_server(done->status)) route->heard = runtime_.clock.now();
-            if (!moved && certainly_never_left(done->status)) {
+            if (!moved && certainly_never_left(*done)) {
                 if (co_await routes_->replace(route, deadline)) continue;
             }
             if (std::optional<Error> refusal = co_await refusal_by_tls(route, done, deadline)) co_return *refusal;
-            Error error = to_error(*done);
+            Error error = with_trailers(to_error(*done), trailers_in(*done));
             if (error.is(ErrorCode::kTimedOut) && route->heard < begun) routes_->distrust(route);
             co_return error;
         }
@@ -132,8 +140,7 @@ private:
     Task<std::optional<Error>> refusal_by_tls(RoutePtr route, std::shared_ptr<OutgoingCall> call, Deadline deadline) {
         if (call->status.error_code() != grpc::StatusCode::UNAVAILABLE) co_return std::nullopt;
         if (!route->relay) {
-            if (!certainly_never_left(call->status) || !is_not_grpc(call->status.error_message()))
-                co_return std::nullopt;
+            if (!certainly_never_left(*call) || !is_not_grpc(call->status.error_message())) co_return std::nullopt;
             if (!co_await speaks_tls(runtime_, target_, deadline)) co_return std::nullopt;
             co_return Error{ErrorCode::kUnauthenticated, "the server at " + name_ +
                                                              " speaks TLS, and this client does not: use tls://" +

@@ -427,6 +427,7 @@ void Call::finish(Result<std::string> result) {
             if (server_.uses_relays() && status_of(result.error()) == StatusCode::kUnavailable) {
                 context_.AddTrailingMetadata(kAnsweredKey, "1");
             }
+            for (const auto& [key, value] : trailers_of(result.error())) context_.AddTrailingMetadata(key, value);
             stream_.Finish(to_grpc(result.error()), tag);
             return;
         }

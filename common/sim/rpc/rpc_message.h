@@ -13,7 +13,7 @@ namespace millrace::sim {
 
 enum class RpcKind : std::uint8_t {
     kRequest = 1,  // body, method, metadata
-    kReply = 2,    // status; body, or the error's detail
+    kReply = 2,    // status; body, or the error's detail and its trailers
     kAsk = 3,      // asks whether the server still knows this call
     kRunning = 4,  // this kind and the following ones answer kAsk
     kUnknown = 5,

@@ -161,7 +161,7 @@ private:
         const ErrorCode code = rpc::from_status(reply.status);
         const std::string detail =
             code == ErrorCode::kUnavailable ? name_ + " cannot be reached: " + reply.body : reply.body;
-        end(call, Error{code, detail, rpc::fate_of(reply.status)});
+        end(call, rpc::with_trailers({code, detail, rpc::fate_of(reply.status)}, reply.metadata));
     }
 
     RpcSeams seams_;

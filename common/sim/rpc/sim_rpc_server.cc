@@ -137,6 +137,7 @@ private:
         } else {
             reply.status = rpc::status_of(result.error());
             reply.body = rpc::status_text(result.error());
+            reply.metadata = rpc::trailers_of(result.error());
         }
         if (strikes(seams_.faults->lose_reply_one_in)) {
             MR_PROBE("sim.rpc.reply_lost");

@@ -89,9 +89,19 @@ inline std::unique_ptr<Message> new_message(std::string_view type) {
     return std::unique_ptr<Message>{google::protobuf::MessageFactory::generated_factory()->GetPrototype(found)->New()};
 }
 
+// Lets a test name a call by its constant, its path, or its name in Pravega's service.
+struct Listed {
+    // NOLINTBEGIN(google-explicit-constructor)
+    Listed(const proto::ControllerMethod& call) : row{call} {}
+    Listed(const char* name) : row{*proto::find_method(*name == '/' ? name : proto::controller_method(name))} {}
+    // NOLINTEND(google-explicit-constructor)
+
+    const proto::ControllerMethod& row;
+};
+
 inline std::string request_for(const proto::ControllerMethod& row, const Namer& namer = std::identity{}) {
-    if (row.request.empty()) return "";
-    if (row.request == "Change") return encode(cluster::Change{cluster::Change::Kind::kDrain, 2});
+    if (row.request == "ClusterChange") return encode(cluster::Change{cluster::Change::Kind::kDrain, 2});
+    if (row.is_own() && row.resource <= proto::Resource::kRoot) return "";
     if (row.request == "HeatmapRequest") return encode(cluster::HeatmapRequest{{namer("s"), namer("x")}});
     if (row.request == "SchemaRequest") {
         records::SchemaRequest request;
@@ -162,7 +172,7 @@ protected:
         return send(std::move(request));
     }
     template <class Reply = pb::ServerRequest>
-    Result<Reply> call(const std::string& user, proto::Listed method, const Message& request) {
+    Result<Reply> call(const std::string& user, Listed method, const Message& request) {
         MR_TRY(const std::string bytes, send(method.row, request.SerializeAsString(), basic(user)));
         Reply reply;
         MR_CHECK(reply.ParseFromString(bytes));

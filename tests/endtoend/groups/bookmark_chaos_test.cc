@@ -8,6 +8,7 @@
 
 #include "common/telemetry/log.h"
 #include "proto/controller/bookmark_calls.h"
+#include "proto/controller/methods.h"
 #include "proto/records/bookmarks.pb.h"
 #include "tests/endtoend/groups/bookmark_world.h"
 #include "tests/sim/scoped_mutant.h"

@@ -7,7 +7,6 @@
 #include "controller/retention/retention_metrics.h"
 #include "controller/time/watermark_metrics.h"
 #include "proto/controller/controller.pb.h"
-#include "proto/controller/create_id.h"
 #include "tests/endtoend/sim/nodes_fixture.h"
 
 namespace millrace::testing {
@@ -122,7 +121,7 @@ TEST_F(Controllers, RecognizeARepeatedCreateAfterARestart) {
     // Returns how many of a scope, a stream and a table count as created.
     const auto create = [this](const std::string& name, std::uint64_t id) {
         const auto call = [&](const char* method, auto request, auto reply) {
-            proto::set_create_id(request, id);
+            request.set_create_id(id);
             client::ControllerClient& to = client_->controller;
             EXPECT_TRUE(world_.run([&] { return call_into(to, method, to.for_workflow(), request, reply); }).ok());
             return reply.status() == decltype(reply)::SUCCESS ? 1 : 0;

@@ -19,7 +19,7 @@
 #include "client/streams/topic_calls.h"
 #include "client/transaction/transaction_core.h"
 #include "common/runtime/rare.h"
-#include "proto/controller/kafka_groups.h"
+#include "proto/controller/methods.h"
 #include "proto/records/kafka_groups.pb.h"
 #include "tests/endtoend/sim/kafka_stage.h"
 #include "tests/sim/scoped_mutant.h"

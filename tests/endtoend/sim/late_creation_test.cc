@@ -11,7 +11,7 @@
 #include "controller/store/topics.h"
 #include "controller/tables/lifecycle.h"
 #include "controller/workflow/steps.h"
-#include "proto/controller/copy_calls.h"
+#include "proto/controller/methods.h"
 #include "proto/records/copy_calls.pb.h"
 #include "tests/endtoend/sim/nodes_fixture.h"
 

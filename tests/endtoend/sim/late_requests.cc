@@ -6,8 +6,7 @@
 #include <thread>
 
 #include "controller/store/paths.h"
-#include "proto/controller/identities.h"
-#include "proto/controller/kafka_groups.h"
+#include "proto/controller/methods.h"
 #include "proto/records/controller.pb.h"
 #include "segmentstore/groups/group_log.h"
 #include "server/frontend/kafka_groups.h"
@@ -17,7 +16,8 @@ namespace {
 
 // Returns "" for a request that needs no ticket.
 std::string kind_of_request(const std::string& method, const std::string& body) {
-    if (proto::needs_ticket(method)) return method.substr(method.rfind('/') + 1);
+    const proto::ControllerMethod* const row = proto::find_method(method);
+    if (row != nullptr && row->identity == proto::Identity::kTicket) return std::string{row->name};
     records::KafkaGroupsRequest request;
     if (method != proto::kKafkaGroupsMethod || !request.ParseFromString(body) || !server::ticket_action(request))
         return "";
@@ -176,7 +176,9 @@ std::string LateRequests::difference(const State& before, const State& after) {
 std::set<std::string> LateRequests::all_kinds() {
     using Request = records::KafkaGroupsRequest;
     std::set<std::string> kinds;
-    for (const std::string_view name : proto::kCallsWithTicket) kinds.emplace(name);
+    for (const proto::ControllerMethod& row : proto::kAllMethods) {
+        if (row.identity == proto::Identity::kTicket) kinds.emplace(row.name);
+    }
     for (int action = Request::Action_MIN; action <= Request::Action_MAX; ++action) {
         if (!Request::Action_IsValid(action)) continue;
         Request request;

@@ -233,7 +233,7 @@ private:
         return is_granted || action == Groups::ABORT_TRANSACTION;
     }
     bool call_the_roll() {
-        return await([&] { return controller().call(std::string{cluster::kChangeMethod}, encode(cluster::Change{})); })
+        return await([&] { return controller().call(std::string{proto::kChangeMethod}, encode(cluster::Change{})); })
             .ok();
     }
 

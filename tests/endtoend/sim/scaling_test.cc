@@ -5,6 +5,7 @@
 
 #include "common/load/heatmap.h"
 #include "common/load/load_report.h"
+#include "proto/controller/methods.h"
 #include "tests/endtoend/sim/nodes_fixture.h"
 
 namespace millrace::testing {
@@ -39,7 +40,7 @@ protected:
         return world_.run([&]() -> Task<Result<cluster::Heatmap>> {
             const auto channel = rpc_.channel(controller);
             const auto reply =
-                co_await channel->call(std::string{cluster::kHeatmapMethod}, encode(cluster::HeatmapRequest{stream_}),
+                co_await channel->call(std::string{proto::kHeatmapMethod}, encode(cluster::HeatmapRequest{stream_}),
                                        Deadline::after(runtime_.clock, 5s));
             co_await channel->close();
             if (!reply) co_return reply.error();

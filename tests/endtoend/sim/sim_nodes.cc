@@ -13,7 +13,7 @@
 #include "common/cluster/records.h"
 #include "common/keyvalue/testing/fake_engine.h"
 #include "common/model/segment_name.h"
-#include "proto/controller/kafka_groups.h"
+#include "proto/controller/methods.h"
 #include "proto/controller/queue_calls.h"
 #include "segmentstore/log/ledger/log_record_format.h"
 #include "segmentstore/port/data_port.h"

@@ -9,7 +9,7 @@
 #include "common/sim/rpc/sim_rpc.h"
 #include "controller/access/guard.h"
 #include "controller/server/controller.h"
-#include "proto/controller/kafka_groups.h"
+#include "proto/controller/methods.h"
 #include "proto/controller/queue_calls.h"
 #include "segmentstore/port/signed_tokens.h"
 #include "server/broker/broker.h"

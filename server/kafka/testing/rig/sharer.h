@@ -5,7 +5,7 @@
 
 #include <map>
 
-#include "proto/controller/kafka_groups.h"
+#include "proto/controller/methods.h"
 #include "proto/records/kafka_groups.pb.h"
 #include "server/kafka/testing/rig/port_fixture.h"
 

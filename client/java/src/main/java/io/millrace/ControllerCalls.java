@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.millrace;
 
+import com.google.protobuf.ByteString;
 import com.google.protobuf.MessageLite;
 import io.millrace.MillraceException.Code;
 import io.millrace.proto.Pb;
@@ -15,8 +16,6 @@ import java.util.concurrent.CompletableFuture;
 
 /** The questions about a stream's segments that several parts of the client ask. */
 final class ControllerCalls {
-    private static final int SEGMENT_END_FIELD = 1051;
-
     private final Controllers controllers;
     private final Limiter limiter;
     /** Each of a merge's thousands of predecessors gets the list of them all, so they share one copy. */
@@ -112,10 +111,12 @@ final class ControllerCalls {
     CompletableFuture<Boolean> endedAt(StreamName stream, SegmentId segment, long offset) {
         return limiter.run(() -> controllers.call(
                 "getSegmentsImmediatelyFollowing",
-                Messages.withText(Messages.segment(stream, segment), SEGMENT_END_FIELD, "0"),
+                Messages.segment(stream, segment).toBuilder()
+                        .setSegmentEnd(ByteString.copyFromUtf8("0"))
+                        .build(),
                 Pb.SuccessorResponse.parser(),
                 controllers.normally,
-                reply -> Messages.addedText(reply, SEGMENT_END_FIELD).equals(Long.toString(offset))));
+                reply -> reply.getSegmentEnd().toStringUtf8().equals(Long.toString(offset))));
     }
 
     /** Sorted by keys; empty if the segment is current or ended with its stream. */

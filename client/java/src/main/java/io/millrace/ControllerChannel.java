@@ -28,6 +28,8 @@ final class ControllerChannel {
             Metadata.Key.of("authorization", Metadata.ASCII_STRING_MARSHALLER);
     private static final Metadata.Key<String> REFUSED =
             Metadata.Key.of("millrace-refused", Metadata.ASCII_STRING_MARSHALLER);
+    private static final Metadata.Key<String> REASON =
+            Metadata.Key.of("millrace-reason", Metadata.ASCII_STRING_MARSHALLER);
     static final MethodDescriptor.Marshaller<byte[]> BYTES = new MethodDescriptor.Marshaller<>() {
         @Override
         public InputStream stream(byte[] message) {
@@ -211,7 +213,15 @@ final class ControllerChannel {
                 default -> text.contains(Wire.LIMIT_EXCEEDED) ? Code.LIMIT_EXCEEDED : Code.UNAVAILABLE;
             };
             return new MillraceException(code, "controller " + address + ": " + text)
-                    .withEffect(code == Code.UNAVAILABLE && sent && !trailers.containsKey(REFUSED));
+                    .withEffect(code == Code.UNAVAILABLE && sent && !trailers.containsKey(REFUSED))
+                    .because(reasonOf(status, trailers));
+        }
+
+        /** A server of 0.7 refuses a ticket without a reason, and only the doubtful one is safe to assume. */
+        private static int reasonOf(Status status, Metadata trailers) {
+            String sent = trailers.get(REASON);
+            if (sent != null && sent.matches("[0-9]{1,3}")) return Integer.parseInt(sent);
+            return status.getCode() == Status.Code.OUT_OF_RANGE ? Controllers.TICKET_IN_DOUBT : 0;
         }
     }
 }

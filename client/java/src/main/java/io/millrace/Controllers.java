@@ -33,10 +33,10 @@ final class Controllers {
     private static final String LIST = "getControllerServerList";
     private static final byte[] EMPTY = {};
 
-    // These follow proto/controller/identities.h.
+    // These follow common/base/error_reasons.h and proto/controller/calls.inc.
+    static final int TICKET_UNUSED = 32;
+    static final int TICKET_IN_DOUBT = 33;
     private static final String TICKET = "/millrace.Cluster/getTicket";
-    private static final String TICKET_UNUSED = "the ticket is outdated, and no request with it has taken effect";
-    private static final String TICKET_IN_DOUBT = "the ticket is outdated, and a request with it may have taken effect";
     private static final Set<String> CALLS_WITH_TICKET = Set.of(
             "createScope",
             "deleteScope",
@@ -253,7 +253,7 @@ final class Controllers {
         private final List<Member> tried = new ArrayList<>();
         private final Map<Endpoint, String> reasons = new LinkedHashMap<>();
         private @Nullable MillraceException refusal;
-        private String lastError = "";
+        private int reason;
         private int rounds;
 
         Call(String method, byte[] request, Patience patience) {
@@ -267,13 +267,13 @@ final class Controllers {
         CompletableFuture<Call> run() {
             next();
             return result.handle((reply, failure) -> {
-                if (failure != null) lastError = String.valueOf(failure.getMessage());
+                if (failure != null) reason = MillraceException.of(failure).reason();
                 return this;
             });
         }
 
-        boolean failedWith(String text) {
-            return lastError.contains(text);
+        boolean failedWith(int number) {
+            return reason == number;
         }
 
         private void next() {

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.millrace;
 
-import com.google.protobuf.CodedInputStream;
+import com.google.protobuf.ByteString;
 import com.google.protobuf.MessageLite;
-import com.google.protobuf.WireFormat;
 import io.millrace.MillraceException.Code;
 import io.millrace.proto.Past;
 import io.millrace.proto.Pb;
@@ -22,20 +21,17 @@ import java.util.TreeMap;
 record Histories(int current, List<Past.EndedHistory> ended) {
     static final Histories NONE = new Histories(0, List.of());
 
-    private static final int FIELD = 1040;
-
     /** The request of getStreamConfiguration. Pravega skips the added field. */
     static MessageLite request(StreamName stream) {
-        return Messages.withText(Messages.stream(stream), FIELD, "");
+        return Messages.stream(stream).toBuilder()
+                .setHistories(ByteString.EMPTY)
+                .build();
     }
 
     static Histories of(Pb.StreamConfig reply) {
-        CodedInputStream in = CodedInputStream.newInstance(reply.toByteArray());
+        if (!reply.hasHistories()) return NONE;
         try {
-            int tag = in.readTag();
-            for (; tag != 0 && WireFormat.getTagFieldNumber(tag) != FIELD; tag = in.readTag()) in.skipField(tag);
-            if (tag == 0) return NONE;
-            Past.Histories all = Past.Histories.parseFrom(in.readByteArray());
+            Past.Histories all = Past.Histories.parseFrom(reply.getHistories());
             return new Histories(all.getCurrent(), all.getEndedList());
         } catch (IOException malformed) {
             throw Wire.malformed("a malformed list of histories");

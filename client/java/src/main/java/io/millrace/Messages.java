@@ -1,14 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.millrace;
 
-import com.google.protobuf.CodedInputStream;
-import com.google.protobuf.CodedOutputStream;
-import com.google.protobuf.MessageLite;
-import com.google.protobuf.WireFormat;
 import io.millrace.MillraceException.Code;
 import io.millrace.proto.Pb;
-import java.io.IOException;
-import java.io.UncheckedIOException;
 import java.util.Comparator;
 import java.util.List;
 import java.util.Optional;
@@ -16,9 +10,6 @@ import java.util.UUID;
 
 /** Converts between the client's types and the controller's messages. Any thread. */
 final class Messages {
-    private static final int CREATE_ID_FIELD = 1004;
-    private static final int EXPECTED_CONFIG_FIELD = 1005;
-
     private Messages() {}
 
     static Pb.ScopeInfo scope(String name) {
@@ -108,52 +99,9 @@ final class Messages {
         return config;
     }
 
-    /** Adds a random id, by which the controller recognizes a repeat. Pravega skips the field. */
-    static MessageLite withCreateId(MessageLite request) {
-        long id = UUID.randomUUID().getLeastSignificantBits();
-        byte[] field = new byte[CodedOutputStream.computeFixed64Size(CREATE_ID_FIELD, id)];
-        try {
-            CodedOutputStream.newInstance(field).writeFixed64(CREATE_ID_FIELD, id);
-            return request.toBuilder().mergeFrom(field).build();
-        } catch (IOException impossible) {
-            throw new UncheckedIOException(impossible);
-        }
-    }
-
-    /** Adds a field that the protocol's own definition lacks. Pravega skips it. */
-    static MessageLite withText(MessageLite request, int number, String text) {
-        byte[] field = new byte[CodedOutputStream.computeStringSize(number, text)];
-        try {
-            CodedOutputStream.newInstance(field).writeString(number, text);
-            return request.toBuilder().mergeFrom(field).build();
-        } catch (IOException impossible) {
-            throw new UncheckedIOException(impossible);
-        }
-    }
-
-    /** Returns the text of such a field, which is empty if the reply lacks it. */
-    static String addedText(MessageLite reply, int number) {
-        CodedInputStream in = CodedInputStream.newInstance(reply.toByteArray());
-        try {
-            for (int tag = in.readTag(); tag != 0; tag = in.readTag()) {
-                if (WireFormat.getTagFieldNumber(tag) == number) return in.readString();
-                in.skipField(tag);
-            }
-        } catch (IOException malformed) {
-            throw Wire.malformed("a malformed field " + number);
-        }
-        return "";
-    }
-
-    /** Makes the controller refuse an update unless this configuration is still in force. Pravega skips the field. */
-    static MessageLite withExpected(Pb.StreamConfig request, Pb.StreamConfig expected) {
-        byte[] field = new byte[CodedOutputStream.computeMessageSize(EXPECTED_CONFIG_FIELD, expected)];
-        try {
-            CodedOutputStream.newInstance(field).writeMessage(EXPECTED_CONFIG_FIELD, expected);
-            return request.toBuilder().mergeFrom(field).build();
-        } catch (IOException impossible) {
-            throw new UncheckedIOException(impossible);
-        }
+    /** A random id, by which the controller recognizes the repeat of a creation. Pravega skips the field. */
+    static long createId() {
+        return UUID.randomUUID().getLeastSignificantBits();
     }
 
     /** Throws unless a reply's status means success. All calls use the same names for their statuses. */

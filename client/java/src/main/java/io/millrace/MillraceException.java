@@ -46,6 +46,8 @@ public final class MillraceException extends RuntimeException {
     private final Code code;
     private final boolean mayHaveTakenEffect;
     private final boolean moving;
+    /** A number of common/base/error_reasons.h, or 0. */
+    private int reason;
 
     MillraceException(Code code, String message) {
         this(code, message, false, false, null);
@@ -100,8 +102,17 @@ public final class MillraceException extends RuntimeException {
         return moving;
     }
 
+    int reason() {
+        return reason;
+    }
+
+    MillraceException because(int number) {
+        reason = number;
+        return this;
+    }
+
     MillraceException withEffect(boolean possible) {
-        return new MillraceException(code, getMessage(), possible, moving, getCause());
+        return new MillraceException(code, getMessage(), possible, moving, getCause()).because(reason);
     }
 
     MillraceException during(String what) {

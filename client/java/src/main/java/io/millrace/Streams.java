@@ -43,9 +43,11 @@ public final class Streams {
     /** Creates a scope, which is a namespace of streams. Returns false if it exists already. */
     public boolean createScope(String scope) {
         StreamName.checkForUser("scope", scope);
-        return create(
+        return change(
                 "createScope",
-                Messages.scope(scope),
+                Messages.scope(scope).toBuilder()
+                        .setCreateId(Messages.createId())
+                        .build(),
                 Pb.CreateScopeStatus.parser(),
                 reply -> Messages.succeeded(reply.getStatus(), "create scope " + scope, ""));
     }
@@ -97,9 +99,11 @@ public final class Streams {
      */
     public boolean create(StreamName stream, StreamConfig config) {
         StreamName.checkForUser("stream", stream.stream());
-        return create(
+        return change(
                 "createStream",
-                Messages.config(Pb.StreamConfig.getDefaultInstance(), stream, config),
+                Messages.config(Pb.StreamConfig.getDefaultInstance(), stream, config).toBuilder()
+                        .setCreateId(Messages.createId())
+                        .build(),
                 Pb.CreateStreamStatus.parser(),
                 reply -> Messages.succeeded(reply.getStatus(), "create stream " + stream, ""));
     }
@@ -115,7 +119,7 @@ public final class Streams {
         if (stream.stream().equals(topic)) return stream;
         try {
             Pb.StreamConfig config = core.loop.await(() -> core.calls.config(stream));
-            if (TopicKeys.nameIn(config).equals(topic)) return stream;
+            if (config.getTopicName().equals(topic)) return stream;
         } catch (MillraceException failure) {
             if (failure.code() != Code.NOT_FOUND) throw failure;
         }
@@ -157,7 +161,9 @@ public final class Streams {
             try {
                 change(
                         "updateStream",
-                        Messages.withExpected(wanted, expected),
+                        wanted.toBuilder()
+                                .setExpectedConfig(expected.toByteString())
+                                .build(),
                         Pb.UpdateStreamStatus.parser(),
                         reply -> Messages.succeeded(
                                 reply.getStatus(), "update stream " + stream, "another update is in progress"));
@@ -346,10 +352,6 @@ public final class Streams {
 
     private <R, T> T ask(String method, MessageLite request, Parser<R> parser, Function<R, T> judge) {
         return core.loop.await(() -> controllers.call(method, request, parser, controllers.normally, judge));
-    }
-
-    private <R> boolean create(String method, MessageLite request, Parser<R> parser, Function<R, Boolean> judge) {
-        return change(method, Messages.withCreateId(request), parser, judge);
     }
 
     private <R, T> T change(String method, MessageLite request, Parser<R> parser, Function<R, T> judge) {

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.millrace;
 
-import com.google.protobuf.CodedInputStream;
-import com.google.protobuf.WireFormat;
 import io.millrace.proto.Pb;
 import io.millrace.proto.TopicCalls;
 import java.io.IOException;
@@ -23,27 +21,12 @@ record TopicKeys(boolean isTopic, boolean changing, boolean converts, int epoch,
     /** For a writer that refuses every event anyway. */
     static final TopicKeys ANY_TOPIC = new TopicKeys(true, false, false, 0, List.of());
 
-    /** The protocol's own definition of a stream's configuration lacks these fields. */
-    private static final int NAME_FIELD = 1001;
-
-    private static final int COMING_NAME_FIELD = 1003;
-    private static final int ROUTING_FIELD = 1010;
-
     static TopicKeys of(Pb.StreamConfig config) {
-        CodedInputStream in = CodedInputStream.newInstance(config.toByteArray());
-        boolean isTopic = false;
-        boolean converts = false;
-        TopicCalls.TopicRouting routing = TopicCalls.TopicRouting.getDefaultInstance();
+        boolean isTopic = !config.getTopicName().isEmpty();
+        boolean converts = !config.getComingTopicName().isEmpty();
+        TopicCalls.TopicRouting routing;
         try {
-            for (int tag = in.readTag(); tag != 0; tag = in.readTag()) {
-                isTopic |= WireFormat.getTagFieldNumber(tag) == NAME_FIELD;
-                converts |= WireFormat.getTagFieldNumber(tag) == COMING_NAME_FIELD;
-                if (WireFormat.getTagFieldNumber(tag) == ROUTING_FIELD) {
-                    routing = TopicCalls.TopicRouting.parseFrom(in.readByteArray());
-                } else {
-                    in.skipField(tag);
-                }
-            }
+            routing = TopicCalls.TopicRouting.parseFrom(config.getTopicRouting());
         } catch (IOException malformed) {
             throw Wire.malformed("a malformed configuration");
         }
@@ -52,11 +35,6 @@ record TopicKeys(boolean isTopic, boolean changing, boolean converts, int epoch,
             partitions.add(new KeyRange(routing.getBounds(i - 1), routing.getBounds(i)));
         }
         return new TopicKeys(isTopic, routing.getChanging(), converts, routing.getEpoch(), partitions);
-    }
-
-    /** Returns the topic's exact name, which is empty for another stream. */
-    static String nameIn(Pb.StreamConfig config) {
-        return Messages.addedText(config, NAME_FIELD);
     }
 
     /** Puts "MRKH" into a writer's id, which tells the store that the writer follows a topic's hash. */

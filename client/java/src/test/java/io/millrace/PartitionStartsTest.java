@@ -4,8 +4,6 @@ package io.millrace;
 import static org.junit.Assert.assertEquals;
 import static org.junit.Assert.assertThrows;
 
-import com.google.protobuf.ByteString;
-import com.google.protobuf.UnknownFieldSet;
 import io.grpc.HandlerRegistry;
 import io.grpc.Metadata;
 import io.grpc.MethodDescriptor;
@@ -14,6 +12,7 @@ import io.grpc.ServerCall;
 import io.grpc.ServerMethodDefinition;
 import io.grpc.Status;
 import io.grpc.netty.NettyServerBuilder;
+import io.millrace.proto.Pb;
 import io.millrace.proto.TopicCalls;
 import java.io.IOException;
 import java.net.InetSocketAddress;
@@ -29,7 +28,6 @@ import org.junit.rules.Timeout;
 /** A position without its partitions' starts would make a new reader report deletions that preceded it. */
 public class PartitionStartsTest {
     private static final StreamName ORDERS = StreamName.parse("kafka/orders");
-    private static final int TOPIC_NAME_FIELD = 1001;
 
     @Rule
     public final Timeout patience = Timeout.seconds(120);
@@ -78,13 +76,8 @@ public class PartitionStartsTest {
 
     private static byte[] replyTo(String method) {
         return switch (method) {
-            case "getStreamConfiguration" -> {
-                var name = UnknownFieldSet.Field.newBuilder().addLengthDelimited(ByteString.copyFromUtf8("orders"));
-                yield UnknownFieldSet.newBuilder()
-                        .addField(TOPIC_NAME_FIELD, name.build())
-                        .build()
-                        .toByteArray();
-            }
+            case "getStreamConfiguration" ->
+                Pb.StreamConfig.newBuilder().setTopicName("orders").build().toByteArray();
             case "describeTopic" -> {
                 TopicCalls.Topic.Builder topic = TopicCalls.Topic.newBuilder();
                 for (long start : List.of(0L, 890L, 0L)) {
