@@ -2,7 +2,9 @@
 #include "cli/commands/stream_policy.h"
 
 #include <CLI/CLI.hpp>
+#include <array>
 #include <chrono>
+#include <utility>
 
 #include "cli/command.h"
 #include "common/base/text.h"
@@ -14,15 +16,29 @@ namespace {
 using Scaling = ScalingPolicy::By;
 using Retention = RetentionPolicy::By;
 
+// The server counts ages in milliseconds, so they can exceed the 292 years of a config::Duration.
+constexpr std::array<std::pair<std::string_view, std::int64_t>, 5> kAgeUnits{
+    {{"d", 86'400'000}, {"h", 3'600'000}, {"m", 60'000}, {"s", 1000}, {"ms", 1}}};
+
+Result<std::int64_t> parse_age_ms(std::string_view text) {
+    for (const auto& [unit, ms] : kAgeUnits) {
+        if (!text.ends_with(unit)) continue;
+        const auto count = parse_number<std::int64_t>(text.substr(0, text.size() - unit.size()));
+        if (count && *count > 0 && *count <= INT64_MAX / ms) return *count * ms;
+    }
+    MR_TRY(const config::Duration time, config::parse_duration(text, config::TimeUnit::kSeconds));
+    return std::chrono::duration_cast<std::chrono::milliseconds>(time).count();
+}
+
 // Parses a duration ("7d") or a size ("10GiB"), depending on the policy's type.
 Result<std::int64_t> parse_kept(std::string_view option, const std::string& text, Retention type) {
     const auto wrong = [&](const Error& error) {
         return Error{ErrorCode::kInvalidArgument, std::string{option} + " " + text + ": " + error.detail()};
     };
     if (type == Retention::kMilliseconds) {
-        const auto time = config::parse_duration(text, config::TimeUnit::kSeconds);
-        if (!time) return wrong(time.error());
-        return std::chrono::duration_cast<std::chrono::milliseconds>(*time).count();
+        const Result<std::int64_t> ms = parse_age_ms(text);
+        if (!ms) return wrong(ms.error());
+        return *ms;
     }
     const auto size = config::parse_byte_size(text);
     if (!size) return wrong(size.error());
@@ -100,7 +116,7 @@ Result<ScalingPolicy> apply_scaling(const PolicyWords& words, ScalingPolicy poli
 std::optional<Retention> type_of_amount(const std::string& text) {
     if (text.empty() || (text.back() >= '0' && text.back() <= '9')) return std::nullopt;
     if (config::parse_byte_size(text)) return Retention::kBytes;
-    if (config::parse_duration(text, config::TimeUnit::kSeconds)) return Retention::kMilliseconds;
+    if (parse_age_ms(text)) return Retention::kMilliseconds;
     return std::nullopt;
 }
 
@@ -165,11 +181,13 @@ Result<RetentionPolicy> apply_retention(const PolicyWords& words, RetentionPolic
 }  // namespace
 
 std::string spell_kept(std::int64_t amount, Retention type, bool in_days) {
-    constexpr std::int64_t kDayMs = 86'400'000;
-    if (type == Retention::kMilliseconds && in_days && amount > 0 && amount % kDayMs == 0)
-        return std::to_string(amount / kDayMs) + "d";
-    if (type == Retention::kMilliseconds) return config::to_string(config::Duration{std::chrono::milliseconds{amount}});
-    return config::to_string(config::ByteSize{static_cast<std::uint64_t>(amount)});
+    if (type != Retention::kMilliseconds)
+        return config::to_string(config::ByteSize{static_cast<std::uint64_t>(amount)});
+    for (const auto& [unit, ms] : kAgeUnits) {
+        if (amount != 0 && amount % ms == 0 && (in_days || unit != "d"))
+            return std::to_string(amount / ms).append(unit);
+    }
+    return "0s";
 }
 
 bool PolicyWords::empty() const {

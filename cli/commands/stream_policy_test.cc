@@ -79,6 +79,18 @@ TEST(StreamPolicy, ReadsRatesAndAmounts) {
     EXPECT_EQ(changed->scaling, ScalingPolicy{});
 }
 
+TEST(StreamPolicy, SpellsAndReadsEveryAgeThatTheServerTakes) {
+    for (const auto& [ms, text] : {std::pair<std::int64_t, std::string>{17'280'000'000'000, "200000d"},
+                                   {INT64_MAX, "9223372036854775807ms"},
+                                   {90'000, "90s"}}) {
+        EXPECT_EQ(spell_kept(ms, RetentionPolicy::By::kMilliseconds), text);
+        PolicyWords words;
+        words.retention = text;
+        EXPECT_EQ(apply(words, kPlain).value().retention.least, ms);
+    }
+    EXPECT_EQ(spell_kept(17'280'000'000'000, RetentionPolicy::By::kMilliseconds, false), "4800000h");
+}
+
 TEST(StreamPolicy, SaysHowItReadADoubtfulAmount) {
     const auto doubts = [](const char* type, const char* least, const char* most) {
         PolicyWords words;
