@@ -109,6 +109,12 @@ TEST_F(Limits, EachChangesOnlyItself) {
     EXPECT_EQ(settings(), TopicSettings{});
 }
 
+TEST_F(Limits, ANewMaximumAgeKeepsTheMaximumSizeThatThePolicyCannotShow) {
+    make(2, {{kAgeSetting, "7000"}, {kMaxSizeSetting, "9000"}});
+    set_policy(kTime, 7000, 30'000);
+    EXPECT_EQ(limits_in(settings()), (TopicLimits{.age_ms = 7000, .max_age_ms = 30'000, .max_bytes = 9000}));
+}
+
 TEST_F(Limits, ALiftedOneDoesNotReturnToItsDefault) {
     records::TopicRequest request = topic_request("t", {{kPartitionSizeSetting, "50"}}, 2);
     request.mutable_defaults()->Swap(request.mutable_settings());

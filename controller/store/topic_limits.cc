@@ -149,7 +149,8 @@ void change_policy(StreamRecord& record, const std::optional<RetentionPolicy>& s
     }
     // In a policy, "at most" never undercuts "at least".
     if (replaces(&RetentionPolicy::most) || (now.most > 0 && now.most < now.least)) {
-        lift({kMaxAgeSetting, kMaxSizeSetting});
+        // A policy by age does not show the maximum size, so a new maximum age says nothing about it.
+        if (now.most <= 0 || was.by != now.by) lift({kMaxAgeSetting, kMaxSizeSetting});
         if (now.most > 0)
             settings[by_time ? kMaxAgeSetting : kMaxSizeSetting] = std::to_string(std::max(now.most, now.least));
     }
