@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/utf8.h"
 #include "proto/controller/controller.pb.h"
 #include "proto/controller/methods.h"
 
@@ -40,6 +41,16 @@ std::string escaped_group_id(std::string_view id) {
             text += "%" + to_hex(as_bytes({&c, 1}));
     }
     return text;
+}
+
+std::string printable_id(std::string_view id) {
+    for (std::size_t at = 0; at < id.size();) {
+        const CodePoint point = code_point_at(id, at);
+        if (!point.is_valid() || point.value < ' ' || (point.value >= 0x7F && point.value < 0xA0))
+            return escaped_group_id(id);
+        at += point.bytes;
+    }
+    return std::string{id};
 }
 
 std::string group_resource(std::string_view scope, std::string_view id) {
@@ -192,7 +203,7 @@ Task<bool> is_missing_scope(Shared& shared, std::string scope) {
 }
 
 Failure group_failure(Code code, const std::string& id, const std::string& why) {
-    const auto with = [&](const char* cause) { return Failure{code, "group " + escaped_group_id(id) + ": " + cause}; };
+    const auto with = [&](const char* cause) { return Failure{code, "group " + printable_id(id) + ": " + cause}; };
     if (!why.empty()) return with(why.c_str());
     switch (code) {
         case Code::kGroupMaxSizeReached:

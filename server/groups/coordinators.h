@@ -24,6 +24,8 @@ inline constexpr std::chrono::seconds kGroupWaitLimit{10};
 
 // Writes '/', ':', '%' and the bytes that a rule cannot spell as %XX, so that an id cannot imitate another resource.
 std::string escaped_group_id(std::string_view id);
+// For messages: the id itself, unless it has bytes that a terminal would obey or could not show.
+std::string printable_id(std::string_view id);
 std::string group_resource(std::string_view scope, std::string_view id);
 bool may_read_topic(const Caller& caller, const std::string& scope, const std::string& topic);
 // As with a reader group, a user needs READ_UPDATE on the group or else READ on all topics that it has offsets for.

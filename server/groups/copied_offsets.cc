@@ -66,7 +66,7 @@ Task<Result<records::KafkaGroups>> LocalGroups::store_copied(records::KafkaGroup
     MR_CO_TRY_VOID(co_await run({request.scope(), request.group()}, RequestKind::kAdds, step, &once));
     records::KafkaGroups reply;
     if (!kept.empty()) {
-        reply.add_troubles("the group " + escaped_group_id(request.group()) +
+        reply.add_troubles("the group " + printable_id(request.group()) +
                            " runs on the target, so it keeps its own offsets in " + join(kept, ", "));
     }
     co_return reply;

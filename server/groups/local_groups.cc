@@ -250,7 +250,7 @@ Task<Result<void>> LocalGroups::run(groups::GroupKey key, RequestKind kind,
         }))
         co_return unavailable_groups(failure);
     if (outdated) co_return *outdated;
-    const std::string name = "Kafka group '" + key.scope + "/" + escaped_group_id(key.id) + "'";
+    const std::string name = "Kafka group '" + key.scope + "/" + printable_id(key.id) + "'";
     if (code == Code::kNone) co_return ok();
     if (code == Code::kGroupIdNotFound) co_return Error{ErrorCode::kNotFound, name + " does not exist"};
     if (code == Code::kNonEmptyGroup) {
@@ -521,7 +521,7 @@ Task<Result<records::KafkaGroups>> LocalGroups::change_and_describe(GroupsReques
     MR_CO_TRY_VOID(co_await run(key, kind, step, changes ? &once : nullptr));
     if (is_taken)
         co_return Error{ErrorCode::kAlreadyExists,
-                        "Kafka group '" + key.scope + "/" + escaped_group_id(key.id) + "' exists already"};
+                        "Kafka group '" + key.scope + "/" + printable_id(key.id) + "' exists already"};
     if (refusal) {
         const bool is_last = request.action() == GroupsRequest::REMOVE_TOPICS && refusal.code == Code::kInvalidRequest;
         co_return Error{ErrorCode::kFailedPrecondition, refusal.why}.because(is_last ? ErrorReason::kLastTopic

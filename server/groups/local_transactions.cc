@@ -119,7 +119,7 @@ Task<Result<records::KafkaGroups>> LocalGroups::abort_transaction(groups::GroupK
     const Failure failure =
         co_await on_loop(any.home_of(groups::container_of_group(key, any.shard.containers().size())),
                          [&](Subrequest& subrequest) { return run_on_id(subrequest, key, RequestKind::kFrees, step); });
-    const std::string name = "transactional id '" + key.scope + "/" + escaped_group_id(key.id) + "'";
+    const std::string name = "transactional id '" + key.scope + "/" + printable_id(key.id) + "'";
     switch (failure.code) {
         case Code::kNone:
         case Code::kConcurrentTransactions:  // the abort is decided, and the coordinator goes on

@@ -192,7 +192,7 @@ Task<DescribeGroupsResponse> serve(Exchange& exchange, DescribeGroupsRequest req
             if (!failure.message.empty()) answer.error_message = failure.message;
         } else if (answer.group_state == "Dead" && exchange.version() >= kFirstDescribeWithMissingGroups) {
             answer.error_code = exchange.note({Code::kGroupIdNotFound});
-            answer.error_message = "no classic or consumer group has the id " + escaped_group_id(ids[index]);
+            answer.error_message = "no classic or consumer group has the id " + printable_id(ids[index]);
         }
         answer.group_id = ids[index];
         if (answer.error_code == Code::kNone && request.include_authorized_operations)

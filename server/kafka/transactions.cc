@@ -53,7 +53,7 @@ Failure refuse_id(const Exchange& exchange, const std::string& id, std::string w
 Failure refuse_foreign_id(const Exchange& exchange, const std::string& id) {
     return refuse_id(
         exchange, id,
-        "the transactional id " + escaped_group_id(id) +
+        "the transactional id " + printable_id(id) +
             " belongs to another user; 'millrace user grant --transactional-id' lets this user take it over");
 }
 
@@ -67,7 +67,7 @@ groups::Attempt attempt_of(const Exchange& exchange, const std::string& id) {
 // Adds the cause and the remedy for the server's log, and chooses a code that the request's version knows.
 Failure explain_for_id(Exchange& exchange, const std::string& id, Code code) {
     const auto with = [&](Code sent, const char* cause) {
-        return Failure{sent, "transactional id " + escaped_group_id(id) + ": " + cause};
+        return Failure{sent, "transactional id " + printable_id(id) + ": " + cause};
     };
     const Version first = exchange.header().call == Call::kInitProducerId ? kFirstInitWithFenced : kFirstWithFenced;
     switch (code) {

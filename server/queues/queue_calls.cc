@@ -159,8 +159,7 @@ Task<Result<void>> QueueCalls::learn_topics(WorkerGroupHandle workers, Request r
     if (!terms && !terms.error().is(ErrorCode::kNotFound)) co_return workers->topics.empty() ? terms.error() : ok();
     if (!terms) {
         workers->topics.clear();
-        co_return Error{ErrorCode::kNotFound, "share group '" + request.scope() + "/" +
-                                                  escaped_group_id(request.group()) +
+        co_return Error{ErrorCode::kNotFound, "share group '" + request.scope() + "/" + printable_id(request.group()) +
                                                   "' does not exist; make it with 'millrace group create --share'"};
     }
     // The group keeps the names of deleted topics, and each search for one asks the metadata store.

@@ -13,8 +13,7 @@ Task<Result<ShareTerms>> ask_share_terms(Shared& shared, GroupAdmin& admin, std:
     const auto reply = co_await on(shared.main.executor, [&] { return admin.ask_owner(request); });
     if (!reply) co_return Error{ErrorCode::kUnavailable, reply.error().detail()};
     if (reply->groups().empty() || reply->groups(0).nonce() == 0)
-        co_return Error{ErrorCode::kNotFound,
-                        "share group '" + scope + "/" + escaped_group_id(group) + "' does not exist"};
+        co_return Error{ErrorCode::kNotFound, "share group '" + scope + "/" + printable_id(group) + "' does not exist"};
     const records::KafkaGroup& found = reply->groups(0);
     const groups::GroupSettings settings =
         groups::with_defaults({found.settings().begin(), found.settings().end()}, shared.options.group_defaults);
