@@ -12,6 +12,7 @@
 #include "common/model/topic.h"
 #include "common/runtime/with_network.h"
 #include "common/telemetry/audit.h"
+#include "controller/workflow/steps.h"
 #include "server/console/pages.h"
 #include "server/frontend/job_network.h"
 #include "server/rest/admission.h"
@@ -33,6 +34,12 @@ Lane lane_of(const Match& match) {
 
 bool moves_events(const Match& match) {
     return lane_of(match) != Lane::kOther || match.handle == read_page || match.handle == get_event;
+}
+
+// These routes can scale a stream, which waits for its open transactions.
+bool waits_for_transactions(const Match& match) {
+    return match.handle == set_partitions || match.handle == scale_stream || match.handle == update_stream ||
+           match.handle == update_policies;
 }
 
 // The memory for a large sample of events or entries, which exists as bytes, as a tree and as text. Returns 0 for small
@@ -314,6 +321,7 @@ private:
         if (job->match.handle == take_records) {
             if (const auto wait = wait_in(job->query)) job->reply_by += *wait;
         }
+        if (waits_for_transactions(job->match)) job->reply_by += controller::workflow::kTransactionsWait;
         jobs_.insert(job);
         gate_.spawn(runtime_.executor, [this, job]() -> Task<void> {
             co_await (moves_events(job->match) ? supervise(*job, nullptr) : run(*job));

@@ -134,6 +134,14 @@ class StandaloneTest(TransactionCase):
         self.assertEqual(self.cli("read", "kafka/out"), b"last\n")
         self.assertEqual(kcat(self.brokers, "-C", "-t", "out", "-e", "-f", r"%o %s\n"), b"3 last\n")
 
+    def test_rest_names_the_transaction_that_keeps_a_topic_from_growing(self):
+        server = self.kafka_server(*NO_DELAY)
+        self.create_topic("out", len(PARTITIONS))
+        producer = self.producer("stuck", **{"transaction.timeout.ms": 600_000})
+        self.work(producer, 1)
+        refusal = Rest(server.http)("setPartitions", {"partitions": 7}, 412, scope="kafka", stream="out")
+        self.assertIn("transaction", refusal["message"])
+
     def test_an_operator_lists_and_aborts(self):
         server = self.kafka_server(*NO_DELAY)
         self.create_topic("out", len(PARTITIONS))
