@@ -41,6 +41,7 @@ enum Refusal : std::uint32_t {
     kVersionDeleted = 40406,
     kVersionNotDeleted = 40407,
     kNoOwnCompatibility = 40408,
+    kNoOwnMode = 40409,
     kInvalidSchema = 42201,
     kInvalidVersion = 42202,
     kInvalidCompatibility = 42203,

@@ -191,6 +191,7 @@ Reply read_index(const Index& index, const Request& request) {
     const Index::Subject* const subject = find_subject(index, request.subject());
     reply.set_compatibility(compatibility_of(index, request.subject()));
     reply.set_inherited(!request.subject().empty() && (!subject || subject->compatibility() == schema::kInherited));
+    if (subject != nullptr) reply.set_own_mode(subject->mode());
     reply.set_normalize(normalize_of(index, request.subject()));
     reply.set_inherits_normalize(!request.subject().empty() && (!subject || subject->normalize() == schema::kUnset));
     return reply;

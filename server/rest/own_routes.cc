@@ -133,10 +133,11 @@ Answer describe_stream(Call& call) {
 Answer get_storage(Call& call) {
     client::StreamAdmin admin{call.client};
     MR_CO_TRY(const StreamStorage storage, co_await admin.storage(call.stream()));
-    MR_CO_TRY(const auto head, co_await call.client.controller.head(call.stream()));
+    MR_CO_TRY(const Position head, co_await admin.head(call.stream()));
     Json json = server::to_json(storage);
-    json["truncated"] =
-        std::ranges::any_of(head, [](const auto& one) { return one.second > 0 || one.first.epoch().number() > 0; });
+    json["head"] = head.to_string();
+    json["truncated"] = std::ranges::any_of(
+        head.offsets, [](const auto& one) { return one.second > 0 || one.first.epoch().number() > 0; });
     co_return json_reply(json);
 }
 

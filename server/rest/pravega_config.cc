@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/rest/pravega_config.h"
 
+#include <algorithm>
+
 #include "controller/stream/epoch.h"
 
 namespace millrace::server::rest {
@@ -8,8 +10,8 @@ namespace {
 
 constexpr std::int64_t kMebibyte = 1024 * 1024;
 constexpr std::int64_t kMinuteMs = 60'000;
-constexpr std::int64_t kHourMs = 60 * kMinuteMs;
-constexpr std::int64_t kDayMs = 24 * kHourMs;
+constexpr std::int64_t kDayMinutes = 1440;
+constexpr std::int64_t kDaysMax = kAnyNumber / kMinuteMs / kDayMinutes;
 constexpr std::int64_t kInt32Max = std::numeric_limits<std::int32_t>::max();
 
 Result<void> read_scaling(const Body& json, pb::ScalingPolicy& policy) {
@@ -30,53 +32,79 @@ Result<void> read_scaling(const Body& json, pb::ScalingPolicy& policy) {
     return ok();
 }
 
-// Reads a number of days. If that is 0, it reads the object `parts_name` instead.
-Result<std::int64_t> read_period_ms(const Body& json, const std::string& days_name, const std::string& parts_name) {
-    MR_TRY(const auto whole_days, number_in(json, days_name, 0, kInt32Max, 0));
-    const Body* const parts = field_of(json, parts_name);
-    if (whole_days != 0 || parts == nullptr) return whole_days * kDayMs;
-    MR_TRY_VOID(check_fields(*parts, parts_name, "days hours minutes"));
-    MR_TRY(const auto days, number_in(*parts, "days", 0, kInt32Max, 0));
-    MR_TRY(const auto hours, number_in(*parts, "hours", 0, kInt32Max, 0));
-    MR_TRY(const auto minutes, number_in(*parts, "minutes", 0, kInt32Max, 0));
-    return days * kDayMs + hours * kHourMs + minutes * kMinuteMs;
+// A reply rounds a maximum up, which can take it beyond the largest amount.
+std::int64_t amount_of(std::int64_t count, std::int64_t unit) {
+    return count > kAnyNumber / unit ? kAnyNumber : count * unit;
 }
 
-Result<void> read_retention(const Body& json, pb::RetentionPolicy& policy) {
-    MR_TRY_VOID(check_fields(json, "it", "type value timeBasedRetention maxValue maxTimeBasedRetention"));
-    const Result<std::string> type = text_in(json, "type");
+// Reads a number of days. If that is 0, it reads the object `parts_name` instead.
+Result<std::int64_t> read_minutes(const Body& json, const std::string& days_name, const std::string& parts_name) {
+    MR_TRY(const auto whole_days, number_in(json, days_name, 0, kDaysMax, 0));
+    const Body* const parts = field_of(json, parts_name);
+    if (whole_days != 0 || parts == nullptr) return whole_days * kDayMinutes;
+    MR_TRY_VOID(check_fields(*parts, parts_name, "days hours minutes"));
+    MR_TRY(const auto days, number_in(*parts, "days", 0, kDaysMax, 0));
+    MR_TRY(const auto hours, number_in(*parts, "hours", 0, kInt32Max, 0));
+    MR_TRY(const auto minutes, number_in(*parts, "minutes", 0, kInt32Max, 0));
+    return days * kDayMinutes + hours * 60 + minutes;
+}
+
+// A policy as the JSON has it, in whole minutes or MiB.
+struct ShownRetention {
+    static ShownRetention of(const pb::RetentionPolicy& policy) {
+        const std::int64_t unit = policy.retentiontype() == pb::RetentionPolicy::SIZE ? kMebibyte : kMinuteMs;
+        // A maximum of 0 means none, and a maximum below the minimum counts as the minimum.
+        const std::int64_t most = std::max(policy.retentionmax(), policy.retentionparam());
+        return {policy.retentionparam() / unit, policy.retentionmax() > 0 ? (most - 1) / unit + 1 : 0};
+    }
+
     std::int64_t least = 0;
     std::int64_t most = 0;
+};
+
+// A bound that the request repeats from a reply keeps its exact value in `present`.
+Result<void> read_retention(const Body& json, const pb::RetentionPolicy& present, pb::RetentionPolicy& policy) {
+    MR_TRY_VOID(check_fields(json, "it", "type value timeBasedRetention maxValue maxTimeBasedRetention"));
+    const Result<std::string> type = text_in(json, "type");
+    ShownRetention given;
+    std::int64_t unit = kMinuteMs;
     if (type && *type == "LIMITED_DAYS") {
         policy.set_retentiontype(pb::RetentionPolicy::TIME);
-        MR_TRY(least, read_period_ms(json, "value", "timeBasedRetention"));
-        MR_TRY(most, read_period_ms(json, "maxValue", "maxTimeBasedRetention"));
+        MR_TRY(given.least, read_minutes(json, "value", "timeBasedRetention"));
+        MR_TRY(given.most, read_minutes(json, "maxValue", "maxTimeBasedRetention"));
     } else if (type && *type == "LIMITED_SIZE_MB") {
         policy.set_retentiontype(pb::RetentionPolicy::SIZE);
-        MR_TRY(least, number_in(json, "value", 0, kAnyNumber / kMebibyte, std::nullopt));
-        MR_TRY(most, number_in(json, "maxValue", 0, kAnyNumber / kMebibyte, 0));
-        least *= kMebibyte;
-        most *= kMebibyte;
+        unit = kMebibyte;
+        MR_TRY(given.least, number_in(json, "value", 0, kAnyNumber / kMebibyte, std::nullopt));
+        MR_TRY(given.most, number_in(json, "maxValue", 0, kAnyNumber / kMebibyte + 1, 0));
     } else {
         return bad_input("type must be LIMITED_DAYS or LIMITED_SIZE_MB");
     }
-    if (most != 0 && most < least) return bad_input("the maximum to keep is less than the minimum");
-    policy.set_retentionparam(least);
-    policy.set_retentionmax(most);
+    if (given.most != 0 && given.most < given.least) return bad_input("the maximum to keep is less than the minimum");
+    const bool has_same_unit = present.retentiontype() == policy.retentiontype();
+    const ShownRetention shown = ShownRetention::of(present);
+    policy.set_retentionparam(has_same_unit && given.least == shown.least ? present.retentionparam()
+                                                                          : amount_of(given.least, unit));
+    policy.set_retentionmax(has_same_unit && given.most == shown.most ? present.retentionmax()
+                                                                      : amount_of(given.most, unit));
     return ok();
 }
 
 Json retention_property(const pb::RetentionPolicy& policy) {
-    const std::int64_t least = policy.retentionparam();
-    if (policy.retentiontype() == pb::RetentionPolicy::SIZE) {
-        return {{"type", "LIMITED_SIZE_MB"}, {"value", least / kMebibyte}};
-    }
-    if (policy.retentiontype() != pb::RetentionPolicy::TIME) return nullptr;
-    return {
-        {"type", "LIMITED_DAYS"},
-        {"value", least % kDayMs == 0 ? least / kDayMs : 0},
-        {"timeBasedRetention",
-         {{"days", least / kDayMs}, {"hours", least % kDayMs / kHourMs}, {"minutes", least % kHourMs / kMinuteMs}}}};
+    const bool by_size = policy.retentiontype() == pb::RetentionPolicy::SIZE;
+    if (!by_size && policy.retentiontype() != pb::RetentionPolicy::TIME) return nullptr;
+    Json json{{"type", by_size ? "LIMITED_SIZE_MB" : "LIMITED_DAYS"}};
+    const auto add = [&](const char* name, const char* parts_name, std::int64_t count) {
+        json[name] = count;
+        if (by_size) return;
+        json[name] = count % kDayMinutes == 0 ? count / kDayMinutes : 0;
+        json[parts_name] = {
+            {"days", count / kDayMinutes}, {"hours", count % kDayMinutes / 60}, {"minutes", count % 60}};
+    };
+    const ShownRetention shown = ShownRetention::of(policy);
+    add("value", "timeBasedRetention", shown.least);
+    if (shown.most > 0) add("maxValue", "maxTimeBasedRetention", shown.most);
+    return json;
 }
 
 }  // namespace
@@ -88,7 +116,8 @@ pb::StreamInfo stream_info(const StreamName& stream) {
     return info;
 }
 
-Result<pb::StreamConfig> read_stream_request(const StreamName& stream, const Body& body) {
+Result<pb::StreamConfig> read_stream_request(const StreamName& stream, const Body& body,
+                                             const pb::StreamConfig& present) {
     pb::StreamConfig config;
     *config.mutable_streaminfo() = stream_info(stream);
     const Body* const scaling = field_of(body, "scalingPolicy");
@@ -97,7 +126,8 @@ Result<pb::StreamConfig> read_stream_request(const StreamName& stream, const Bod
         return std::move(read).error().while_doing("scalingPolicy");
     }
     if (const Body* const retention = field_of(body, "retentionPolicy")) {
-        if (auto read = read_retention(*retention, *config.mutable_retentionpolicy()); !read) {
+        if (auto read = read_retention(*retention, present.retentionpolicy(), *config.mutable_retentionpolicy());
+            !read) {
             return std::move(read).error().while_doing("retentionPolicy");
         }
     }

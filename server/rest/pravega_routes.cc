@@ -138,8 +138,9 @@ Answer get_stream(Call& call) {
 
 Answer update_stream(Call& call) {
     const StreamName stream = call.stream();
-    MR_CO_TRY(const pb::StreamConfig config, read_stream_request(stream, call.body));
     client::ControllerClient& controller = call.client.controller;
+    MR_CO_TRY(const pb::StreamConfig present, co_await stored_config(controller, stream));
+    MR_CO_TRY(const pb::StreamConfig config, read_stream_request(stream, call.body, present));
     pb::UpdateStreamStatus reply;
     const auto called =
         co_await client::call_into(controller, proto::kUpdateStreamMethod, controller.normally(), config, reply);

@@ -234,8 +234,18 @@ Task<Result<SchemaReply>> ask_registry(client::ClientCore& client, std::string s
 }
 
 Answer list_schema_types(Call&) { co_return json_text_reply(R"(["AVRO","JSON","PROTOBUF"])"); }
-Answer get_registry_mode(Call& call) { return serve(call, SchemaRequest::GET_COMPATIBILITY, mode_reply); }
 Answer set_registry_mode(Call& call) { return serve(call, SchemaRequest::SET_MODE, mode_reply); }
+
+Answer get_registry_mode(Call& call) {
+    return serve(call, SchemaRequest::GET_COMPATIBILITY,
+                 [](const Call& asked, const SchemaReply& reply) -> Result<HttpResponse> {
+                     if (!asked.path.contains("subject") || is_set(asked, "defaultToGlobal"))
+                         return mode_reply(asked, reply);
+                     if (reply.own_mode() == schema::kNoMode)
+                         return refusal_reply(schema::kNoOwnMode, "the subject has the mode of its scope");
+                     return json_reply({{"mode", schema::mode_name(reply.own_mode())}});
+                 });
+}
 
 Answer get_registry_version(Call&) { co_return json_reply({{"version", kVersion}, {"commitId", ""}}); }
 
@@ -348,17 +358,30 @@ Answer check_schema(Call& call) {
 }
 
 Answer get_compatibility(Call& call) {
-    return serve(call, SchemaRequest::GET_COMPATIBILITY,
-                 [](const Call& asked, const SchemaReply& reply) -> Result<HttpResponse> {
-                     if (!reply.inherited() || !reply.inherits_normalize() || is_set(asked, "defaultToGlobal"))
-                         return level_reply(asked, reply);
-                     return refusal_reply(schema::kNoOwnCompatibility,
-                                          "the subject has the compatibility of its scope");
-                 });
+    return serve(
+        call, SchemaRequest::GET_COMPATIBILITY, [](const Call& asked, SchemaReply reply) -> Result<HttpResponse> {
+            if (is_set(asked, "defaultToGlobal")) return level_reply(asked, reply);
+            if (reply.inherited() && reply.inherits_normalize()) {
+                return refusal_reply(schema::kNoOwnCompatibility, "the subject has the compatibility of its scope");
+            }
+            if (reply.inherits_normalize()) reply.clear_normalize();
+            return level_reply(asked, reply);
+        });
 }
 
 Answer set_compatibility(Call& call) {
-    return serve(call, SchemaRequest::SET_COMPATIBILITY, [](const Call& asked, const SchemaReply& reply) {
+    // Clients need a level in each reply of a GET. If that was the scope's, its return must not make it the subject's.
+    const Body* const level = field_of(call.body, "compatibilityLevel");
+    if (level != nullptr && field_of(call.body, "normalize") != nullptr && call.path.contains("subject")) {
+        SchemaRequest request;
+        request.set_subject(call.path.at("subject"));
+        const Result<SchemaReply> now = co_await ask_registry(call, std::move(request));
+        if (!now && !now.error().is(ErrorCode::kInvalidArgument)) co_return now.error();
+        if (now && now->inherited() && !now->inherits_normalize() &&
+            *level == std::string{schema::compatibility_name(now->compatibility())})
+            call.body.erase("compatibilityLevel");
+    }
+    co_return co_await serve(call, SchemaRequest::SET_COMPATIBILITY, [](const Call& asked, const SchemaReply& reply) {
         Json json{{"compatibility", schema::compatibility_name(reply.compatibility())}};
         if (field_of(asked.body, "normalize") != nullptr) json["normalize"] = reply.normalize() == schema::kOn;
         return json_reply(json);

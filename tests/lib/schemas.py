@@ -65,9 +65,10 @@ def use_every_route(rest, scope):
         expect(["."], "listContexts", scope=scope)
         assert rest("getRegistryId", scope=scope)["scope"]["clusters"] == {"schema-registry-cluster": scope}
         assert rest("getRegistryVersion", scope=scope)["version"] == rest("whoAmI")["version"]
-        expect({"mode": "READWRITE"}, "getSubjectMode", **orders)
+        refused(40409, "getSubjectMode", **orders)
         for name, values in (("RegistryMode", {"scope": scope}), ("SubjectMode", orders)):
             expect({"mode": "READWRITE"}, f"set{name}", {"mode": "READWRITE"}, **values)
+            expect({"mode": "READWRITE"}, f"get{name}", **values)
             refused(42205, f"set{name}", {"mode": "IMPORT"}, **values)
             expect({"mode": "READWRITE"}, f"reset{name}", **values)
     refused(40401, "listVersions", scope=scope, subject="none")
