@@ -76,7 +76,8 @@ Obstacles chore_obstacles(const Status& status, Chore chore, std::uint64_t reque
         if (report.request < request) {
             all.push_back(name + " has not answered");
         } else {
-            all.push_back(name + (report.obstacle.empty() ? " has not finished yet" : ": " + report.obstacle));
+            const char* const running = chore == Chore::kCheck ? " checks long-term storage" : " has not finished yet";
+            all.push_back(name + (report.obstacle.empty() ? running : ": " + report.obstacle));
         }
     }
     return all;

@@ -79,7 +79,9 @@ void ContainerHost::begin_chore(Chore chore) {
 }
 
 void ContainerHost::begin_work(Place& place, Chore chore) {
-    place.chores[chore] = std::make_shared<Work>(Work{"it has not finished yet"});
+    const char* const obstacle =
+        chore == Chore::kCheck ? "long-term storage is being checked" : "it has not finished yet";
+    place.chores[chore] = std::make_shared<Work>(Work{obstacle});
     gate_.spawn(parts_.runtime.executor,
                 [this, &place, chore, work = place.chores[chore]] { return do_chore(place, chore, work); });
 }

@@ -309,6 +309,21 @@ TEST_F(LedgerLogsTest, ATakeoverNamesTheRolledBackMemberThatItCannotBelieve) {
     expect_all(successor, 1, 9);
 }
 
+TEST_F(LedgerLogsTest, ATakeoverWithHealthyBookiesIsNoTrouble) {
+    LogProcess& owner = start_owner();
+    append_all(owner, 1, 5);
+    owner.die();
+    LogProcess& successor = start();
+    world_.spawn([&]() -> Task<void> { successor.log = (co_await successor.logs->take_over(kScenarioLog)).value(); });
+    std::string trouble;
+    const auto has_opened = [&] {
+        if (trouble.empty()) trouble = successor.logs->trouble();
+        return successor.log != nullptr;
+    };
+    ASSERT_TRUE(world_.run_until(has_opened, 10s));
+    EXPECT_EQ(trouble, "");
+}
+
 TEST_F(LedgerLogsTest, RollsBySizeAndFreesWholeLedgers) {
     options_.ledger_bytes_max = 400;
     int asked = 0;

@@ -244,6 +244,9 @@ std::string TailReader::trouble() const {
     const bool awaits_all =
         is_late && is_covered() && end_.missing(end_.next_unknown()) && !is_end(end_.next_unknown());
     if (end_.covered() && !is_in_doubt && !awaits_all) return "";
+    // Each takeover begins without answers.
+    const auto has_failed = [](const Member& m) { return m.unreachable || m.unsure || m.headerless; };
+    if (!is_late && std::ranges::none_of(members_, has_failed)) return "";
     std::string missing;
     for (std::size_t i = 0; i < members_.size(); ++i) {
         const Member& m = members_[i];
