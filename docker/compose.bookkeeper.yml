@@ -55,6 +55,7 @@ services:
   node1: *node
   node2: *node
   node3: *node
+  node4: *node
 
 volumes:
   bookie1:

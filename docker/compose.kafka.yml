@@ -29,3 +29,11 @@ services:
       MILLRACE_KAFKA_LISTENERS: containers:${NODE3_KAFKA_PORT:-19094}=node3
     ports:
       - ${CLUSTER_BIND:-127.0.0.1}:${NODE3_KAFKA_PORT:-19094}:3192
+
+  node4:
+    environment:
+      MILLRACE_KAFKA_PORT: 3192
+      MILLRACE_KAFKA_ADVERTISE: ":${NODE4_KAFKA_PORT:-19095}"
+      MILLRACE_KAFKA_LISTENERS: containers:${NODE4_KAFKA_PORT:-19095}=node4
+    ports:
+      - ${CLUSTER_BIND:-127.0.0.1}:${NODE4_KAFKA_PORT:-19095}:3192

@@ -48,6 +48,7 @@ services:
   node1: *on-s3
   node2: *on-s3
   node3: *on-s3
+  node4: *on-s3
   backup: *on-s3
 
 volumes:

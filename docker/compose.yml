@@ -177,6 +177,24 @@ services:
       - ${CLUSTER_BIND:-127.0.0.1}:${NODE3_HTTP_PORT:-10082}:${NODE3_HTTP_PORT:-10082}
     volumes: ["node3:/data", "storage:/storage", "secrets:/secrets"]
 
+  # It runs only with COMPOSE_PROFILES=node4.
+  node4:
+    <<: *node
+    profiles: [node4]
+    environment:
+      <<: *node-settings
+      MILLRACE_NODE_ID: 4
+      MILLRACE_ADVERTISE: ${NODE4_HOST:-localhost}
+      MILLRACE_ADVERTISE_INSIDE: node4
+      MILLRACE_CONTROLLER_PORT: ${NODE4_CONTROLLER_PORT:-9093}
+      MILLRACE_SEGMENTSTORE_PORT: ${NODE4_SEGMENTSTORE_PORT:-12348}
+      MILLRACE_HTTP_PORT: ${NODE4_HTTP_PORT:-10083}
+    ports:
+      - ${CLUSTER_BIND:-127.0.0.1}:${NODE4_CONTROLLER_PORT:-9093}:${NODE4_CONTROLLER_PORT:-9093}
+      - ${CLUSTER_BIND:-127.0.0.1}:${NODE4_SEGMENTSTORE_PORT:-12348}:${NODE4_SEGMENTSTORE_PORT:-12348}
+      - ${CLUSTER_BIND:-127.0.0.1}:${NODE4_HTTP_PORT:-10083}:${NODE4_HTTP_PORT:-10083}
+    volumes: ["node4:/data", "storage:/storage", "secrets:/secrets"]
+
   # The command line, as the administrator: docker compose -f docker/compose.yml run --rm -T cli cluster status
   cli:
     <<: *image
@@ -228,6 +246,8 @@ services:
       - node2:${NODE2_HTTP_PORT:-10081}
       - node3:${NODE3_HTTP_PORT:-10082}
     environment:
+      PROFILES: "${COMPOSE_PROFILES:-}"
+      NODE4: node4:${NODE4_HTTP_PORT:-10083}
       MILLRACE_SECURITY: ${CLUSTER_SECURITY:-on}
       MILLRACE_SECRETS_DIR: /secrets
     volumes:
@@ -266,6 +286,7 @@ volumes:
   node1:
   node2:
   node3:
+  node4:
   storage:
   secrets:
   prometheus:

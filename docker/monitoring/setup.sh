@@ -9,6 +9,7 @@ here=$(dirname "${BASH_SOURCE[0]}")
 prometheus=$1
 grafana=$2
 shift 2
+[[ ,${PROFILES:-}, != *,node4,* ]] || set -- "$@" "$NODE4"
 # Both programs run as users of their own images. Each mounts only its own directory, so neither sees the other's password.
 umask 022
 

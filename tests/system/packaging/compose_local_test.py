@@ -70,7 +70,7 @@ class LocalComposeTest(SystemTest):
             variables |= {f"{node.upper()}_{kind}_PORT": str(reserve_port()) for node in NODES}
         self.services = self.load(("compose.yml", *files), {"CLUSTER_SESSION_SECONDS": "4", **variables})
         published = {name for name, service in self.services.items() if "ports" in service}
-        self.assertEqual(published, {*NODES, "prometheus", "grafana"})
+        self.assertEqual(published, {*NODES, "node4", "prometheus", "grafana"})
         self.ensemble = ensemble_for(log, self.directory)
         self.addCleanup(self.ensemble.close)
         self.ensemble.start()
@@ -198,12 +198,12 @@ class LocalComposeTest(SystemTest):
         taken = {outside for outside, _ in published("compose.yml")}
         services = self.load(["compose.kafka.yml"], {})
         ports = [outside for outside, _ in published("compose.kafka.yml")]
-        for name, (outside, inside) in zip(NODES, published("compose.kafka.yml"), strict=True):
+        for name, (outside, inside) in zip((*NODES, "node4"), published("compose.kafka.yml"), strict=True):
             settings = services[name]["environment"]
             self.assertEqual(str(settings["MILLRACE_KAFKA_PORT"]), inside)
             self.assertEqual(settings["MILLRACE_KAFKA_ADVERTISE"], f":{outside}")
             self.assertEqual(settings["MILLRACE_KAFKA_LISTENERS"], f"containers:{outside}={name}")
-        self.assertEqual(len(set(ports) - taken), 3)
+        self.assertEqual(len(set(ports) - taken), 4)
 
     def test_kafka(self):
         ports = {f"{name.upper()}_KAFKA_PORT": str(reserve_port()) for name in NODES}

@@ -19,7 +19,7 @@ from pathlib import Path
 
 from lib import ROOT
 from lib.harness import MILLRACE, SystemTest, reserve_port, wait_for
-from lib.pages import commands_of
+from lib.pages import blocks_of, commands_of
 
 from local_cluster.ports import free_block
 
@@ -49,6 +49,8 @@ class ComposeTest(SystemTest):
         self.project = f"millrace-test-{os.getpid()}-{port}"
         self.variables = {"CLUSTER_IMAGE": self.project, "CLUSTER_BIND": "127.0.0.1", "CLUSTER_SESSION_SECONDS": "4"}
         self.variables["NODE1_CONSOLE_PORT"] = str(port)
+        self.variables["NODE4_HOST"] = "127.0.0.1"
+        self.variables |= {f"NODE4_{name}_PORT": str(reserve_port()) for name in ("CONTROLLER", "SEGMENTSTORE", "HTTP")}
         for node in (1, 2, 3):
             self.variables[f"NODE{node}_HOST"] = "127.0.0.1"
             for index, name in enumerate(("CONTROLLER", "SEGMENTSTORE", "HTTP")):
@@ -142,7 +144,9 @@ class ComposeTest(SystemTest):
     def type(self, commands: str, **variables: str) -> str:
         """Runs a page's lines in the root of the clone, with this test's project, image and home directory."""
         command = shlex.join(compose_command())
-        commands = commands.replace("docker compose", command).replace("millrace-cluster", self.project)
+        if "compose()" not in commands:
+            commands = commands.replace("docker compose", command)
+        commands = commands.replace("millrace-cluster", self.project).replace("millrace_node", f"{self.project}_node")
         commands = commands.replace("~/", f"{self.directory}/")
         environment = {**os.environ, **self.variables, "COMPOSE_PROJECT_NAME": self.project, **variables}
         environment |= {"COMPOSE_COMMAND": command, "MILLRACE": self.path("millrace")}
@@ -199,7 +203,7 @@ class ComposeTest(SystemTest):
         self.assertIn(upgrade, days)
         # Another section makes the executable a newer version.
         newer = 'objcopy --add-section .newer=.env "$MILLRACE"\n'
-        ids = "docker compose ps -q node1 node2 node3 | sed 's/^/container /'\n"
+        ids = "compose ps -q node1 node2 node3 | sed 's/^/container /'\n"
         said = self.type(days.replace(upgrade, newer + ids + upgrade + ids))
         self.assertEqual(len(set(re.findall(r"^container \w{64}$", said, re.MULTILINE))), 6, "three new containers")
         self.assertEqual(said.count("no changes\n"), 2, said)
@@ -207,6 +211,33 @@ class ComposeTest(SystemTest):
         self.assertIn("acme oops\n10000\n", said)
         self.assertIn("\nall 20000 orders\n", said)
         self.assertIn("\nbilling goes on\n", said)
+
+    def test_only_an_upgrade_changes_the_version_and_it_finds_a_fourth_node(self) -> None:
+        def images() -> set[str]:
+            nodes = [name for name in self.inspect("{{.Name}}") if re.search(r"node\d", name)]
+            return set(subprocess.check_output(["docker", "inspect", "-f", "{{.Image}}", *nodes], text=True).split())
+
+        self.assertNotIn(" needs ", self.type("scripts/compose.sh up 2>&1"))
+        self.assertNotRegex(self.compose("logs", "--no-color"), r"(?i)\d(Z|,\d+) (warn|error)")
+        self.assertIn("no node was upgraded", self.type("scripts/compose.sh upgrade"))
+        first = images()
+        self.type('objcopy --add-section .newer=docker/.env "$MILLRACE"')
+        for stop in ("stop", "down"):
+            self.compose(stop, "--timeout", "1")
+            self.type("scripts/compose.sh up")
+            self.assertEqual(images(), first, stop)
+
+        adding, removing = blocks_of("docker.md", "Add a fourth node")
+        self.type(f"cd docker\n{adding}")
+        self.variables["COMPOSE_PROFILES"] = "node4"
+        self.assertEqual(self.shares(), [4, 4, 4, 4])
+        # ZooKeeper gets a new image too.
+        said = self.type("echo >>scripts/bookkeeper/zookeeper.cfg; scripts/compose.sh upgrade")
+        self.assertIn("restarted node1 node2 node3 node4 zookeeper\ncompose.sh: the nodes are upgraded", said)
+        self.assertEqual(len(images() | first), 2)
+        self.assertNotEqual(images(), first)
+        self.type(f'cd docker\nmillrace() {{ docker compose run --rm -T cli "$@"; }}\n{removing}')
+        self.assertEqual(self.shares(), [5, 5, 6])
 
     def test_apaches_bookies(self) -> None:
         self.files += ["-f", "docker/compose.bookkeeper.yml"]
