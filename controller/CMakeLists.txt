@@ -24,7 +24,9 @@ millrace_library(controller
     tables/table_store.cc time/mark_log.cc time/seek.cc time/watermark.cc time/watermarks.cc transactions/book.cc
     transactions/calls.cc transactions/coordinator.cc transactions/coordinator_begin.cc
     transactions/coordinator_bound.cc transactions/outcomes.cc
-    transactions/roll.cc transactions/router.cc transactions/segment_work.cc transactions/transactions.cc workflow/engine.cc
+    transactions/roll.cc transactions/router.cc transactions/segment_work.cc transactions/transactions.cc
+    workers/changes.cc workers/crew.cc workers/deal.cc workers/plan.cc workers/positions.cc workers/readiness.cc
+    workers/roster.cc workers/workers.cc workflow/engine.cc
     workflow/jobs.cc workflow/partition_steps.cc workflow/shedding.cc workflow/steps.cc workflow/tidying.cc
   USES base cluster controller_rules controller_store load metadata model proto registry rpc runtime schema telemetry
     transport wire)

@@ -13,7 +13,8 @@ protobuf_generate(
          ${CMAKE_CURRENT_SOURCE_DIR}/records/tables.proto ${CMAKE_CURRENT_SOURCE_DIR}/records/transaction_calls.proto
          ${CMAKE_CURRENT_SOURCE_DIR}/records/transactions.proto ${CMAKE_CURRENT_SOURCE_DIR}/records/disk.proto
          ${CMAKE_CURRENT_SOURCE_DIR}/records/overview.proto ${CMAKE_CURRENT_SOURCE_DIR}/records/schemas.proto
-         ${CMAKE_CURRENT_SOURCE_DIR}/records/topic_calls.proto ${CMAKE_CURRENT_SOURCE_DIR}/records/kafka_groups.proto)
+         ${CMAKE_CURRENT_SOURCE_DIR}/records/topic_calls.proto ${CMAKE_CURRENT_SOURCE_DIR}/records/kafka_groups.proto
+         ${CMAKE_CURRENT_SOURCE_DIR}/records/workers.proto)
 # Generated code: not held to our warnings, and not warned about where it is included.
 target_include_directories(millrace_proto SYSTEM PUBLIC ${PROJECT_BINARY_DIR}/generated)
 target_include_directories(millrace_proto PUBLIC ${PROJECT_SOURCE_DIR})
@@ -35,7 +36,7 @@ millrace_test(proto
   SOURCES proto_test.cc golden_test.cc comments_test.cc methods_test.cc testing/page_tables.cc testing/sample_bytes.cc
   USES proto model base)
 set(sources controller/cluster.proto controller/controller.proto records/cluster.proto records/controller.proto records/log.proto
-  records/bookmarks.proto records/histories.proto
+  records/bookmarks.proto records/histories.proto records/workers.proto
   records/copy_calls.proto records/queue_calls.proto
   records/tables.proto records/transactions.proto records/disk.proto records/overview.proto records/schemas.proto
   records/kafka_groups.proto records/topic_calls.proto records/transaction_calls.proto testing/uncommented.proto)

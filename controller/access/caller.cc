@@ -218,6 +218,8 @@ Result<Allowance> Caller::check_group(const proto::ControllerMethod& row, const 
     const Permission on_streams = subject.group.subscribes ? Permission::kReadUpdate : Permission::kRead;
     for (const StreamName& name : subject.group.streams) MR_TRY_VOID(need(on_streams, Object::of_stream(name)));
     for (const StreamName& name : subject.written) MR_TRY_VOID(need(Permission::kAppend, Object::of_stream(name)));
+    if (subject.table)
+        MR_TRY_VOID(need(Permission::kReadUpdate, Object::of_table(subject.table->scope, subject.table->stream)));
     return Allowance{{}, unless_owned(group)};
 }
 

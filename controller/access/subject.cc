@@ -14,6 +14,7 @@
 #include "proto/records/overview.pb.h"
 #include "proto/records/topic_calls.pb.h"
 #include "proto/records/transaction_calls.pb.h"
+#include "proto/records/workers.pb.h"
 
 namespace millrace::controller::access {
 
@@ -129,13 +130,34 @@ Result<Subject> find_in(const records::BookmarkRequest& request) {
         MR_TRY(const Subject one, find_in(transaction));
         subject.written.push_back({one.scope, one.name});
     }
-    subject.routine = subject.of_reader = request.has_reader();
+    subject.routine = subject.of_reader = request.has_reader() || !request.range().empty();
     return subject;
 }
 Result<Subject> find_in(const records::BookmarksRequest& request) {
     pb::ScopeInfo scope;
     scope.set_scope(request.scope());
     return find_in(scope);
+}
+
+// The handlers check that the request's table is that of the group.
+Result<Subject> workers_subject(const std::string& scope, const std::string& group,
+                                const records::WorkersTable& table) {
+    MR_TRY(Subject subject, named(scope, "reader group", group));
+    if (table.name().empty()) return subject;
+    MR_TRY(const Subject states, named(table.scope(), "table", table.name()));
+    subject.table = StreamName{states.scope, states.name};
+    return subject;
+}
+Result<Subject> find_in(const records::WorkerSync& request) {
+    return workers_subject(request.scope(), request.group(), request.table());
+}
+Result<Subject> find_in(const records::WorkersRequest& request) {
+    MR_TRY(Subject subject, workers_subject(request.scope(), request.group(), request.table()));
+    pb::ReaderGroupConfiguration config;
+    if (!config.ParseFromString(request.config()))
+        return Error{ErrorCode::kInvalidArgument, "the group's configuration is malformed"};
+    MR_TRY(subject.group, streams_of(config));
+    return subject;
 }
 
 Result<Subject> find_in(const records::TopicRequest& request) {

@@ -32,8 +32,9 @@ struct Subject {
     bool one_fixed_segment = false;  // of a stream's configuration
     GroupStreams group;
     std::vector<StreamName> written;  // the streams of the transactions of a bookmark
-    bool of_reader = false;           // the bookmark belongs to a reader of the group `name`
+    bool of_reader = false;           // the bookmark belongs to a reader or a key range of the group `name`
     std::optional<stream::ReaderGroupName> subscriber;
+    std::optional<StreamName> table;      // that of the workers of the group `name`
     std::vector<std::string> referenced;  // the streams of a schema's references; "" stands for the scope
     std::string change;                   // describes a change of the cluster
     bool routine = false;                 // not worth a log line

@@ -63,6 +63,7 @@ public:
         }
         MR_TRY_VOID(recover_tables());
         MR_TRY_VOID(recover_bookmarks());
+        for (const StreamName& group : groups_) MR_TRY_VOID(recover_workers({group.scope, group.stream}));
         return std::move(result_);
     }
 

@@ -70,6 +70,7 @@ protected:
 
     Result<void> recover_tables();
     Result<void> recover_bookmarks();
+    Result<void> recover_workers(const stream::ReaderGroupName& group);
 
     // `retired`: deleted streams of this name have used the segment numbers below it.
     std::vector<SegmentId> mirrored(const StreamName& name, const std::set<SegmentId>& ids) const;

@@ -41,7 +41,7 @@ BookmarkPositions without_histories(BookmarkPositions positions) {
 bool has_decided(const records::BookmarkRecord& record, const records::BookmarkRequest& request) {
     return record.decided() != 0 && record.decided() == request.version().number() &&
            record.current().nonce() == request.version().nonce() &&
-           same_entries(record.transactions(), request.transactions()) &&
+           same_entries(record.transactions(), request.transactions()) && record.places() == request.places() &&
            same_entries(without_histories(record.positions()), without_histories(request.positions())) &&
            !MR_MUTANT("bookmarks.repeat_is_refused");
 }
@@ -141,8 +141,20 @@ Task<Result<StoredBookmark>> Bookmarks::fence(StoredBookmark bookmark, std::uint
     co_return bookmark;
 }
 
+Task<Result<std::optional<StoredBookmark>>> Bookmarks::end(BookmarkKey key) {
+    // Each lost race is a commit, or the fence of another caller.
+    for (;;) {
+        MR_CO_TRY(std::optional<StoredBookmark> bookmark, co_await store_.load(key));
+        if (!bookmark) co_return bookmark;
+        // Callers that end it at once can share one fence.
+        Result<StoredBookmark> fenced = co_await fence(std::move(*bookmark), ~std::uint64_t{0});
+        if (fenced) co_return std::optional{std::move(*fenced)};
+        if (!fenced.error().is(ErrorCode::kVersionMismatch)) co_return fenced.error();
+    }
+}
+
 Task<Result<records::BookmarkReply>> Bookmarks::commit(Request request) {
-    MR_CO_TRY(const BookmarkKey key, check_request(request));
+    MR_CO_TRY(const BookmarkKey key, check_request(request, true));
     MR_CO_TRY(std::optional<StoredBookmark> bookmark, co_await store_.load(key));
     const records::BookmarkVersion version = request.version();
     if (!bookmark || !has_decided(bookmark->record, request)) {
@@ -172,6 +184,7 @@ Task<Result<records::BookmarkReply>> Bookmarks::commit(Request request) {
         record.set_decided(version.number());
         record.set_committed_ms(runtime_.clock.wall_now().time_since_epoch().count());
         *record.mutable_positions() = request.positions();
+        record.set_places(request.places());
         *record.mutable_transactions() = request.transactions();
         MR_CO_TRY_VOID(co_await store_.save(*bookmark));
     }

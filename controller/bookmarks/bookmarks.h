@@ -24,6 +24,8 @@ public:
     // Removes the bookmarks of a scope that is marked for deletion. `confirm_mark` runs between each read and its
     // write.
     Task<Result<void>> remove_all(std::string scope, std::function<Task<Result<void>>()> confirm_mark);
+    // Fences a bookmark that nobody will open again, and finishes its commit. Returns nothing if it is missing.
+    Task<Result<std::optional<store::StoredBookmark>>> end(store::BookmarkKey key);
 
 private:
     using Request = records::BookmarkRequest;
@@ -63,7 +65,8 @@ private:
     store::BookmarkStore store_{streams_};
 };
 
-// Checks names and limits, and sorts the positions. Errors: kInvalidArgument.
-Result<store::BookmarkKey> check_request(records::BookmarkRequest& request);
+// Checks names and limits, and sorts the positions. Only a commit may name a key range, because an open would undo its
+// fence. Errors: kInvalidArgument.
+Result<store::BookmarkKey> check_request(records::BookmarkRequest& request, bool is_commit = false);
 
 }  // namespace millrace::controller::bookmarks

@@ -64,10 +64,16 @@ Task<Result<Reply>> answer_bookmark_call(Bookmarks& bookmarks, Task<Result<Reply
 
 }  // namespace
 
-Result<store::BookmarkKey> check_request(records::BookmarkRequest& request) {
+Result<store::BookmarkKey> check_request(records::BookmarkRequest& request, bool is_commit) {
     MR_TRY_VOID(check_internal_name("scope", request.scope()));
     MR_TRY_VOID(check_user_name("bookmark", request.name()));
     MR_TRY_VOID(check_listed(request));
+    if (!request.range().empty()) {
+        if (!is_commit || request.range().size() != proto::kRangeIdBytes || !request.positions().empty() ||
+            request.ByteSizeLong() > proto::kRangeBookmarkBytesMax)
+            return bad_bookmark("the bookmark of a key range takes only commits, of at most 480 KiB");
+        return store::BookmarkKey::of_range({request.scope(), request.name()}, request.range());
+    }
     if (request.ByteSizeLong() > proto::kBookmarkBytesMax) {
         return bad_bookmark("the bookmark would have " + std::to_string(request.ByteSizeLong()) + " bytes; at most " +
                             std::to_string(proto::kBookmarkBytesMax) + ". Divide the streams among several bookmarks");

@@ -48,13 +48,11 @@ Task<Result<records::BookmarkReply>> Bookmarks::recover(Request request) {
     std::map<StreamName, std::map<std::int64_t, std::int64_t>> highest;
     std::size_t count = 0;
     for (const std::int64_t number : request.ended()) {
-        MR_CO_TRY(std::optional<StoredBookmark> bookmark, co_await store_.load(key_of(number)));
+        MR_CO_TRY(const std::optional<StoredBookmark> bookmark, co_await end(key_of(number)));
         if (!bookmark) {
             MR_CO_TRY_VOID(co_await store_.confirm(key_of(number), std::nullopt));
             continue;
         }
-        // The reader never opens its bookmark again, so readers that recover it at once can share one fence.
-        MR_CO_TRY(bookmark, co_await fence(std::move(*bookmark), ~std::uint64_t{0}));
         for (const records::BookmarkPosition& position : bookmark->record.positions()) {
             if ((count += static_cast<std::size_t>(position.segments_size())) > kRecoveredOffsetsMax)
                 co_return Error{ErrorCode::kInvalidArgument, "these bookmarks have too many offsets for one call"};

@@ -23,6 +23,7 @@
 #include "controller/time/mark_log.h"
 #include "controller/time/watermarks.h"
 #include "controller/transactions/calls.h"
+#include "controller/workers/workers.h"
 #include "controller/workflow/tidying.h"
 #include "proto/controller/typed_calls.h"
 #include "proto/records/cluster.pb.h"
@@ -107,6 +108,7 @@ public:
         const auto lease_max = std::chrono::floor<std::chrono::milliseconds>(options_.transaction_lease_max);
         handlers.merge(transactions::handlers(transactions_, lease_max));
         bookmarks_.serve(handlers);
+        workers_->serve(handlers);
         proto::serve(handlers, proto::kSafeTimeMethod, [this, &rpc](records::SafeTime request) {
             return answer_safe_time(runtime_, rpc, other_controllers(), retention_.age_clock(), std::move(request));
         });
@@ -180,6 +182,7 @@ public:
             transactions_.stop();
             co_await stores_.segments->close();
         });
+        workers_->stop();
         hold_.stop();
         retention_.stop();
         scaler_.stop();
@@ -201,6 +204,7 @@ public:
         co_await watermarks_.close();
         co_await scaler_.close();
         co_await retention_.close();
+        co_await workers_->close();
         co_await tables_.close();
         co_await engine_.close();
         co_await gate_.close();
@@ -330,6 +334,8 @@ private:
     transactions::Transactions transactions_;
     bookmarks::Bookmarks bookmarks_{runtime_, store_, transactions_};
     tables::TableService tables_{runtime_, change_log_, store_, *stores_.segments, engine_};
+    const std::unique_ptr<workers::Workers> workers_ =
+        workers::Workers::create(runtime_, store_, bookmarks_, tables_.lifecycle(), transactions_.router());
     workflow::Tidying tidying_{runtime_, store_, engine_.shedding(), *share_};
     schemas::Registry registry_{runtime_, change_log_};
     proto::Tickets chore_tickets_;  // of a standalone server, which also keeps the requests only in memory

@@ -7,6 +7,7 @@
 
 #include "common/telemetry/log.h"
 #include "controller/service/decisions.h"
+#include "controller/service/group_config.h"
 #include "controller/service/service.h"
 #include "controller/service/uuid.h"
 #include "controller/store/records.h"
@@ -39,32 +40,6 @@ Result<void> add_positions(const google::protobuf::RepeatedPtrField<pb::StreamCu
         *position.mutable_cut() = to_cut(cut.cut());
     }
     return ok();
-}
-
-Result<ReaderGroupConfigRecord> to_group_config(const pb::ReaderGroupConfiguration& config) {
-    if (!pb::ReaderGroupConfiguration::RetentionType_IsValid(config.retentiontype())) {
-        return bad_group("retentionType " + std::to_string(config.retentiontype()) + " is not known");
-    }
-    if (config.grouprefreshtimemillis() < 0) return bad_group("groupRefreshTimeMillis cannot be negative");
-    if (config.automaticcheckpointintervalmillis() < -1)
-        return bad_group("automaticCheckpointIntervalMillis is less than -1");
-    if (config.maxoutstandingcheckpointrequest() < 1)
-        return bad_group("maxOutstandingCheckpointRequest is less than 1");
-    if (config.rolloversizebytes() < 0) return bad_group("rolloverSizeBytes cannot be negative");
-    if (config.startingstreamcuts().empty()) return bad_group("it reads no stream");
-    ReaderGroupConfigRecord record;
-    record.set_group_refresh_ms(config.grouprefreshtimemillis());
-    record.set_automatic_checkpoint_ms(config.automaticcheckpointintervalmillis());
-    record.set_max_outstanding_checkpoints(config.maxoutstandingcheckpointrequest());
-    record.set_retention_type(static_cast<std::uint32_t>(config.retentiontype()));
-    record.set_rollover_bytes(config.rolloversizebytes());
-    MR_TRY_VOID(add_positions(config.startingstreamcuts(), *record.mutable_starting()));
-    MR_TRY_VOID(add_positions(config.endingstreamcuts(), *record.mutable_ending()));
-    if (record.ByteSizeLong() > kGroupConfigBytesMax) {
-        return bad_group("its configuration has " + std::to_string(record.ByteSizeLong()) + " bytes; at most " +
-                         std::to_string(kGroupConfigBytesMax));
-    }
-    return record;
 }
 
 pb::StreamCut from_position(const records::StreamPositionRecord& position) {
@@ -102,6 +77,32 @@ bool legal(const ReaderGroupName& name) {
 Error no_uuid(const std::string& text) { return bad_group("its id '" + text.substr(0, 80) + "' is not a UUID"); }
 
 }  // namespace
+
+Result<ReaderGroupConfigRecord> to_group_config(const pb::ReaderGroupConfiguration& config) {
+    if (!pb::ReaderGroupConfiguration::RetentionType_IsValid(config.retentiontype())) {
+        return bad_group("retentionType " + std::to_string(config.retentiontype()) + " is not known");
+    }
+    if (config.grouprefreshtimemillis() < 0) return bad_group("groupRefreshTimeMillis cannot be negative");
+    if (config.automaticcheckpointintervalmillis() < -1)
+        return bad_group("automaticCheckpointIntervalMillis is less than -1");
+    if (config.maxoutstandingcheckpointrequest() < 1)
+        return bad_group("maxOutstandingCheckpointRequest is less than 1");
+    if (config.rolloversizebytes() < 0) return bad_group("rolloverSizeBytes cannot be negative");
+    if (config.startingstreamcuts().empty()) return bad_group("it reads no stream");
+    ReaderGroupConfigRecord record;
+    record.set_group_refresh_ms(config.grouprefreshtimemillis());
+    record.set_automatic_checkpoint_ms(config.automaticcheckpointintervalmillis());
+    record.set_max_outstanding_checkpoints(config.maxoutstandingcheckpointrequest());
+    record.set_retention_type(static_cast<std::uint32_t>(config.retentiontype()));
+    record.set_rollover_bytes(config.rolloversizebytes());
+    MR_TRY_VOID(add_positions(config.startingstreamcuts(), *record.mutable_starting()));
+    MR_TRY_VOID(add_positions(config.endingstreamcuts(), *record.mutable_ending()));
+    if (record.ByteSizeLong() > kGroupConfigBytesMax) {
+        return bad_group("its configuration has " + std::to_string(record.ByteSizeLong()) + " bytes; at most " +
+                         std::to_string(kGroupConfigBytesMax));
+    }
+    return record;
+}
 
 // ---- Create ----
 
@@ -222,6 +223,12 @@ Task<Result<pb::UpdateReaderGroupResponse>> Service::update_reader_group(pb::Rea
         }
         if (!ours || generation != request.generation() || generation == std::numeric_limits<std::int64_t>::max()) {
             co_return answer(pb::UpdateReaderGroupResponse::INVALID_CONFIG, request.generation());
+        }
+        if (group->has_workers) {
+            co_return Error{ErrorCode::kFailedPrecondition,
+                            "reader group " + name.to_string() +
+                                " has workers, so its reset needs `millrace group reset` " +
+                                "or a client of Millrace 0.8 or later"};
         }
         // The caller keeps positions that a reader's bookmark may have passed since; see Bookmarks::announce().
         if (proto::is_after(group->changed.number(), request.ticket()))

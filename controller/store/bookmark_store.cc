@@ -6,12 +6,15 @@
 #include "common/runtime/mutant.h"
 #include "controller/store/buckets.h"
 #include "controller/store/values.h"
+#include "proto/controller/bookmark_calls.h"
 
 namespace millrace::controller::store {
 
 namespace {
 
 constexpr int kJudgeAttempts = 16;
+// Follows the group's name in the key of a range's bookmark.
+constexpr std::string_view kRangeMark = "#keys.";
 
 std::string bookmarks_path(const std::string& scope) { return scope_path(scope).node + "/bookmarks"; }
 
@@ -26,7 +29,24 @@ BookmarkKey BookmarkKey::of_reader(std::string scope, const std::string& group, 
                                   "." + std::to_string(reader.number())};
 }
 
-std::string bookmark_path(const BookmarkKey& key) { return bookmarks_path(key.scope) + "/+" + key.name; }
+BookmarkKey BookmarkKey::of_range(const stream::ReaderGroupName& group, std::string_view id) {
+    return {group.scope, group.group + std::string{kRangeMark} + to_hex(as_bytes(id))};
+}
+
+std::string workers_path(const stream::ReaderGroupName& group) { return reader_group_path(group).node + "/keys"; }
+
+std::optional<std::string> range_id_in(std::string_view child) {
+    const std::string hex = listed_name(child).value_or("");
+    if (hex.size() != 2 * proto::kRangeIdBytes || hex.find_first_not_of("0123456789abcdef") != std::string::npos)
+        return std::nullopt;
+    return std::string{as_text(from_hex(hex).view())};
+}
+
+std::string bookmark_path(const BookmarkKey& key) {
+    const std::size_t mark = key.name.find(kRangeMark);
+    if (mark == std::string::npos) return bookmarks_path(key.scope) + "/+" + key.name;
+    return workers_path({key.scope, key.name.substr(0, mark)}) + "/+" + key.name.substr(mark + kRangeMark.size());
+}
 
 std::string bookmark_nonce_path(const BookmarkKey& key, std::uint64_t nonce) {
     return bookmark_path(key) + "/" + hex_digits(nonce, 16);

@@ -20,15 +20,21 @@ struct BookmarkKey {
     std::string name;
 
     static BookmarkKey of_reader(std::string scope, const std::string& group, const records::BookmarkReader& reader);
+    static BookmarkKey of_range(const stream::ReaderGroupName& group, std::string_view id);
     // The name of the bookmark, or of its group.
     std::string plain_name() const { return name.substr(0, name.find(kReaderMark)); }
     std::string to_string() const { return scope + "/" + plain_name(); }
 };
 
+// The record of a group's workers, below which the bookmarks of their ranges lie.
+std::string workers_path(const stream::ReaderGroupName& group);
+// Returns the id of the range whose bookmark is this child of that record.
+std::optional<std::string> range_id_in(std::string_view child);
+
 std::string bookmark_path(const BookmarkKey& key);
 // An empty child of the bookmark's node. A node that is created again restarts its version, so writes check this one.
 std::string bookmark_nonce_path(const BookmarkKey& key, std::uint64_t nonce);
-// The inverse of bookmark_path().
+// The inverse of bookmark_path(), except for the bookmarks of ranges.
 std::optional<BookmarkKey> bookmark_at(std::string_view path);
 
 struct StoredBookmark {

@@ -27,7 +27,8 @@ Task<Result<StoredReaderGroup>> StreamStore::reader_group(stream::ReaderGroupNam
         co_return std::move(node).error();
     }
     MR_CO_TRY(records::ReaderGroupRecord record, parsed<records::ReaderGroupRecord>(path, node->value));
-    co_return StoredReaderGroup{std::move(record), node->stat.version, node->stat.created, node->stat.changed};
+    co_return StoredReaderGroup{std::move(record), node->stat.version, node->stat.created, node->stat.changed,
+                                node->stat.children > 0};
 }
 
 Task<Result<void>> StreamStore::create_reader_group(stream::ReaderGroupName name, records::ReaderGroupRecord record,
@@ -64,14 +65,15 @@ Task<Result<void>> StreamStore::adopt_reader_group(stream::ReaderGroupName name,
 }
 
 Task<Result<void>> StreamStore::update_reader_group(stream::ReaderGroupName name, StoredReaderGroup was,
-                                                    records::ReaderGroupRecord now) {
+                                                    records::ReaderGroupRecord now, std::vector<Operation> together) {
     const std::string path = reader_group_path(name).node;
     const bool subscribes = is_subscriber(now);
     std::string value = stored(std::move(now));
     MR_CO_TRY_VOID(fits(path, value));
     if (subscribes) MR_CO_TRY_VOID(co_await ensure({subscriber_path(name).bucket}));
     MR_CO_TRY(const Check same, co_await same_node(state_of(name), path, was.created));
-    std::vector<Operation> operations{same};
+    std::vector<Operation> operations = std::move(together);
+    operations.emplace_back(same);
     operations.emplace_back(Set{path, std::move(value), was.version});
     follow_subscription(operations, name, is_subscriber(was.record), subscribes);
     co_return co_await change(std::move(operations));
@@ -79,6 +81,7 @@ Task<Result<void>> StreamStore::update_reader_group(stream::ReaderGroupName name
 
 Task<Result<void>> StreamStore::remove_reader_group(stream::ReaderGroupName name, StoredReaderGroup was) {
     const std::string path = reader_group_path(name).node;
+    if (was.has_workers && remove_workers_) MR_CO_TRY_VOID(co_await remove_workers_(name, was.created));
     MR_CO_TRY(const Check same, co_await same_node(state_of(name), path, was.created));
     MR_CO_TRY(std::vector<Operation> operations, co_await removal(state_of(name), same, std::nullopt));
     operations.emplace_back(Remove{path, was.version});

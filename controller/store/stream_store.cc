@@ -419,6 +419,11 @@ Task<Result<void>> StreamStore::remove(StreamName name, StoredStream stream) {
     if (stream.record.remove().with_reader_group() && group) {
         const BucketedPath record = reader_group_path(*group);
         MR_CO_TRY(const std::optional<metadata::Stat> there, co_await metadata_.stat(record.node, Freshness::kLatest));
+        if (there && there->children > 0 && remove_workers_) {
+            // While the stream exists, no later group can have its name.
+            MR_CO_TRY_VOID(co_await same_node(name, path.node, stream.created));
+            MR_CO_TRY_VOID(co_await remove_workers_(*group, there->created));
+        }
         if (there) {
             operations.emplace_back(Remove{record.node, there->version});
             buckets.push_back(record.bucket);

@@ -46,6 +46,7 @@ struct StoredReaderGroup {
     metadata::Version version;
     metadata::ChangeId created;  // distinguishes groups that reuse a name
     metadata::ChangeId changed{};
+    bool has_workers = false;
 };
 
 struct StoredRetention {
@@ -192,8 +193,12 @@ public:
                                           StoredStream state);
     // Errors: kVersionMismatch or kNotFound if the group has changed since it was read.
     Task<Result<void>> update_reader_group(stream::ReaderGroupName name, StoredReaderGroup was,
-                                           records::ReaderGroupRecord now);
+                                           records::ReaderGroupRecord now,
+                                           std::vector<metadata::Operation> together = {});
     Task<Result<void>> remove_reader_group(stream::ReaderGroupName name, StoredReaderGroup was);
+    // Sets the function that removes the nodes below a group's own before that goes. `created` identifies the group.
+    using RemoveWorkers = std::function<Task<Result<void>>(stream::ReaderGroupName name, metadata::ChangeId created)>;
+    void set_remove_workers(RemoveWorkers remove) { remove_workers_ = std::move(remove); }
 
     // The result is cached until a subscriber changes. To prune deleted groups from a retention set, read the set
     // before calling this. Otherwise the set may name a new group that the result lacks.
@@ -233,6 +238,7 @@ public:
 private:
     friend class BookmarkStore;
     friend class TransactionStore;
+    friend class WorkersStore;
 
     Task<Result<void>> ensure(std::vector<std::string> buckets, Purpose purpose = Purpose::kOrdinary);
     Task<Result<void>> ensure_in_scope(std::vector<std::string> buckets, std::string scope);
@@ -293,6 +299,7 @@ private:
 
     metadata::SettledStore metadata_;
     const FeatureLevel level_;
+    RemoveWorkers remove_workers_;
     records::FormatRecord format_;                    // as last read or written
     std::shared_ptr<const Subscribers> subscribers_;  // the cached result; null before the first read
     Permits reading_subscribers_{1};

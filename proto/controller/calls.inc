@@ -147,6 +147,19 @@ MR_OWN_CALL(kRecoverBookmarksMethod, recoverBookmarks, BookmarkRequest, Bookmark
             kCreatesGroup, kOwn, kNo)
 MR_OWN_CALL(kListBookmarksMethod, listBookmarks, BookmarksRequest, Bookmarks, kRead, kScope, kListsReadable, kReads,
             kNo)
+// Identity: the nonce of the workers' record, and the worker's id and sequence number.
+MR_OWN_CALL(kSyncWorkerMethod, syncWorker, WorkerSync, WorkerOrders, kRead, kReaderGroup, kCreatesGroup, kOwn, kNo)
+MR_OWN_CALL(kDescribeWorkersMethod, describeWorkers, WorkersRequest, WorkersReply, kRead, kReaderGroup, kAlways, kReads,
+            kNo)
+// Identity: the group's id and generation.
+MR_OWN_CALL(kStartWorkersMethod, startWorkers, WorkersRequest, WorkersReply, kRead, kReaderGroup, kCreatesGroup, kOwn,
+            kNo)
+// Identity: the group's id and generation.
+MR_OWN_CALL(kChangeWorkersMethod, changeWorkers, WorkersRequest, WorkersReply, kRead, kReaderGroup, kCreatesGroup, kOwn,
+            kNo)
+// Identity: the group's id and generation.
+MR_OWN_CALL(kResetWorkersMethod, resetWorkers, WorkersRequest, WorkersReply, kRead, kReaderGroup, kChangesGroup, kOwn,
+            kYes)
 // Identity: the transaction's id.
 MR_OWN_CALL(kBindTransactionsMethod, bindTransactions, BindTransactionsRequest, Verdicts, kNone, kNode, kAlways, kOwn,
             kNo)
