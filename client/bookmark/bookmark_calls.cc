@@ -113,8 +113,6 @@ Task<Result<std::shared_ptr<BookmarkCore>>> BookmarkCore::open(ClientCore& clien
 
 Task<Result<void>> BookmarkCore::commit(TransactionCores transactions, std::vector<Position> positions) {
     MR_CO_TRY(BookmarkRequest request, bookmark_request(name_, membership_));
-    request.mutable_version()->set_nonce(nonce_);
-    request.mutable_version()->set_number(number_);
     std::ranges::sort(positions, {}, &Position::stream);
     for (const Position& position : positions) {
         records::BookmarkPosition& one = *request.add_positions();
@@ -127,6 +125,14 @@ Task<Result<void>> BookmarkCore::commit(TransactionCores transactions, std::vect
             one.add_offsets(offset);
         }
     }
+    MR_CO_TRY_VOID(co_await submit(std::move(transactions), std::move(request)));
+    positions_ = std::move(positions);
+    co_return ok();
+}
+
+Task<Result<void>> BookmarkCore::submit(TransactionCores transactions, BookmarkRequest request) {
+    request.mutable_version()->set_nonce(nonce_);
+    request.mutable_version()->set_number(number_);
     for (const auto& transaction : transactions) {
         records::BookmarkTransaction& one = *request.add_transactions();
         one.set_scope(transaction->stream().scope);
@@ -171,7 +177,6 @@ Task<Result<void>> BookmarkCore::commit(TransactionCores transactions, std::vect
     unfinished_.clear();
     fate_ = Fate::kNotApplied;
     number_ = reply.version().number();
-    positions_ = std::move(positions);
     co_return ok();
 }
 

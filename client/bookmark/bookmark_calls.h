@@ -7,6 +7,10 @@
 #include "client/client_core.h"
 #include "millrace/bookmark.h"
 
+namespace millrace::records {
+class BookmarkRequest;
+}
+
 namespace millrace::client {
 
 class TransactionCore;
@@ -27,9 +31,16 @@ public:
                                                             std::optional<Membership> membership = {});
     BookmarkCore(ClientCore& client, BookmarkName name, std::optional<Membership> membership)
         : client_{client}, name_{std::move(name)}, membership_{std::move(membership)} {}
+    // The new bookmark of a key range of the group `name`, which nobody opens.
+    BookmarkCore(ClientCore& client, BookmarkName name, std::uint64_t nonce)
+        : client_{client}, name_{std::move(name)}, nonce_{nonce}, number_{1} {}
 
     const std::vector<Position>& positions() const { return positions_; }
     Task<Result<void>> commit(TransactionCores transactions, std::vector<Position> positions);
+    // The same for a request that lacks only the version and the transactions.
+    Task<Result<void>> submit(TransactionCores transactions, records::BookmarkRequest request);
+    // Of the version that the next commit names.
+    std::uint64_t number() const { return number_; }
     // Whether every commit so far has succeeded.
     bool is_settled() const { return unfinished_.empty(); }
 

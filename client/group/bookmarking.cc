@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/group/bookmarking.h"
 
+#include "client/group/worker_marks.h"
 #include "common/base/text.h"
 #include "common/runtime/mutant.h"
 
@@ -9,13 +10,6 @@ namespace millrace::client::group {
 namespace {
 
 constexpr std::string_view kMarkerInfix = "#bookmark.";
-// A name among the distances, like a lease.
-constexpr const char* kGroupMark = "#marked";
-// The group's readers have a partner, without which nobody may recover their stays.
-constexpr const char* kStateMark = "#state";
-// The partner's name follows. A reset drops this one.
-constexpr std::string_view kPartnerMark = "#state/";
-constexpr const char* kBegunMark = "#state.begun";
 constexpr std::size_t kRecoveredAtOnceMax = 100;
 constexpr Millis kBookmarkRetryPause{200};
 
@@ -49,12 +43,6 @@ std::vector<Marker> markers_of(const State& state) {
     }
     for (Marker& one : all) one.has_ended |= one.number < latest.at(one.key.substr(0, one.key.find(kMarkerInfix)));
     return all;
-}
-
-std::optional<std::string> partner_mark(const State& state) {
-    const auto found = state.distances.lower_bound(std::string{kPartnerMark});
-    if (found == state.distances.end() || !found->first.starts_with(kPartnerMark)) return std::nullopt;
-    return found->first;
 }
 
 Membership membership_in(const State& state, std::int64_t number, std::string reader) {
@@ -91,10 +79,10 @@ bool is_marked(const State& state) { return state.distances.contains(kGroupMark)
 
 void keep_mark(const State& before, Updates& updates) {
     if (is_marked(before)) updates.emplace_back(SetDistance{kGroupMark, kDistanceMin});
-    if (before.distances.contains(kStateMark)) updates.emplace_back(SetDistance{kStateMark, kDistanceMin});
+    keep_state_mark(before, updates);
 }
 
-Task<Result<void>> recover_ended_stays(ClientCore& client, Replica& replica, bool unmarks) {
+Task<Result<void>> recover_ended_stays(ClientCore& client, Replica& replica, bool unmarks, SettleStays settle) {
     // No real reader can have this name.
     const std::string helper = "#recovery";
     for (;;) {
@@ -108,7 +96,7 @@ Task<Result<void>> recover_ended_stays(ClientCore& client, Replica& replica, boo
                     "group's position. Stop that reader, or if it is dead, run `millrace group remove-reader " + group +
                     " " + reader + "`"};
         }
-        if (!all.empty() && replica.state().distances.contains(kStateMark)) {
+        if (!all.empty() && has_state_mark(replica.state()) && !settle) {
             co_return Error{ErrorCode::kFailedPrecondition, "a worker of group " + replica.group().to_string() +
                                                                 " has died, and only another worker " +
                                                                 "can complete its last commit. Run one, and close it"};
@@ -118,7 +106,8 @@ Task<Result<void>> recover_ended_stays(ClientCore& client, Replica& replica, boo
             all.resize(std::min(all.size(), kRecoveredAtOnceMax));
             std::vector<std::int64_t> ended;
             for (const Marker& one : all) ended.push_back(one.number);
-            MR_CO_TRY(const auto positions, co_await ask_for_offsets(client, replica, "", std::move(ended)));
+            MR_CO_TRY(const auto positions, co_await ask_for_offsets(client, replica, "", ended));
+            if (settle) MR_CO_TRY_VOID(co_await settle(std::move(ended), positions));
             updates.emplace_back(AddReader{helper});
             raise_offsets(replica.state(), helper, positions, updates);
             updates.emplace_back(RemoveReader{helper});
@@ -126,11 +115,9 @@ Task<Result<void>> recover_ended_stays(ClientCore& client, Replica& replica, boo
             keep_mark(replica.state(), updates);
         } else if (unmarks && is_marked(replica.state())) {
             // No reader may come that would delete the bookmarks.
-            MR_CO_TRY_VOID(co_await ask_for_offsets(client, replica, "", {}));
+            MR_CO_TRY_VOID(co_await remove_old_bookmarks(client, replica));
             updates.emplace_back(RemoveReader{kGroupMark});
-            updates.emplace_back(RemoveReader{kStateMark});
-            updates.emplace_back(RemoveReader{kBegunMark});
-            if (const auto mark = partner_mark(replica.state())) updates.emplace_back(RemoveReader{*mark});
+            remove_worker_marks(replica.state(), updates);
         } else {
             co_return ok();
         }
@@ -139,34 +126,12 @@ Task<Result<void>> recover_ended_stays(ClientCore& client, Replica& replica, boo
     }
 }
 
-Result<void> Bookmarking::check_join() const {
-    const State& state = replica_.state();
-    const std::string group = replica_.group().to_string();
-    const bool has_state = state.distances.contains(kStateMark);
-    if (has_state && !partner_) {
-        return Error{
-            ErrorCode::kFailedPrecondition,
-            "reader group " + group + " is marked for workers with state, whose states would lack the events " +
-                "that this reader takes. Use another group, or end that with `millrace group unmark " + group + "`"};
-    }
-    if (const auto mark = partner_mark(state);
-        mark && partner_ && mark->substr(kPartnerMark.size()) != partner_->name()) {
-        return Error{ErrorCode::kFailedPrecondition, "the workers of group " + group + " keep their states in table " +
-                                                         mark->substr(kPartnerMark.size()) + ", and not in " +
-                                                         partner_->name() + ". Name that table, or reset the group"};
-    }
-    if (!has_state && partner_ && !state.assigned.empty()) {
-        return Error{ErrorCode::kFailedPrecondition,
-                     "reader group " + group + " has readers without state. Stop them, or use another group"};
-    }
-    return ok();
+Task<Result<void>> remove_old_bookmarks(ClientCore& client, const Replica& replica) {
+    MR_CO_TRY_VOID(co_await ask_for_offsets(client, replica, "", {}));
+    co_return ok();
 }
 
 void Bookmarking::add_join(Updates& updates) {
-    if (partner_) {
-        updates.emplace_back(SetDistance{kStateMark, kDistanceMin});
-        updates.emplace_back(SetDistance{std::string{kPartnerMark} + partner_->name(), kDistanceMin});
-    }
     updates.emplace_back(SetDistance{kGroupMark, kDistanceMin});
     updates.emplace_back(SetDistance{marker_prefix(lease_) + std::to_string(replica_.revision()), kDistanceMin});
 }
@@ -191,21 +156,6 @@ bool Bookmarking::follow_state() {
     return true;
 }
 
-Task<Result<void>> Bookmarking::commit(TransactionCores transactions, std::vector<Position> positions,
-                                       std::function<void()> finish) {
-    // The stay may end during any of these steps.
-    const std::shared_ptr<BookmarkCore> bookmark = bookmark_;
-    if (partner_) {
-        unapplied_ = number_;
-        MR_CO_TRY_VOID(co_await partner_->stage(membership_in(replica_.state(), number_.value(), lease_.reader)));
-    }
-    MR_CO_TRY_VOID(co_await bookmark->commit(std::move(transactions), std::move(positions)));
-    if (partner_) MR_CO_TRY_VOID(co_await partner_->apply());
-    unapplied_.reset();
-    finish();
-    co_return ok();
-}
-
 void Bookmarking::end_stay() {
     ended_number_ = number_;
     bookmark_.reset();
@@ -215,11 +165,6 @@ bool Bookmarking::may_acquire() const {
     return bookmark_ && (!has_ended_markers_ || MR_MUTANT("bookmarks.acquire_before_recovery"));
 }
 
-void Bookmarking::add_beginning(Updates& updates) const {
-    if (partner_ && !replica_.state().distances.contains(kBegunMark))
-        updates.emplace_back(SetDistance{kBegunMark, kDistanceMin});
-}
-
 void Bookmarking::add_recovery(Updates& updates) {
     if (!recovery_) return;
     raise_offsets(replica_.state(), lease_.reader, recovery_->positions, updates);
@@ -227,23 +172,8 @@ void Bookmarking::add_recovery(Updates& updates) {
 }
 
 void Bookmarking::add_departure(Updates& updates) const {
-    if (number_ && number_ != unapplied_ && (!bookmark_ || bookmark_->is_settled()))
+    if (number_ && (!bookmark_ || bookmark_->is_settled()))
         updates.emplace_back(RemoveReader{marker_prefix(lease_) + std::to_string(*number_)});
-}
-
-Task<Result<std::vector<Position>>> Bookmarking::ask_for(std::vector<std::int64_t> ended) {
-    CommitPartner::Stays known = stays();
-    MR_CO_TRY(known.committed, co_await ask_for_offsets(client_, replica_, lease_.reader, ended));
-    known.ended = std::move(ended);
-    if (partner_) MR_CO_TRY_VOID(co_await partner_->recover(known));
-    co_return known.committed;
-}
-
-CommitPartner::Stays Bookmarking::stays() const {
-    CommitPartner::Stays known{membership_in(replica_.state(), replica_.revision(), lease_.reader)};
-    for (const Marker& one : markers_of(replica_.state())) known.marked.push_back(one.number);
-    known.has_begun = replica_.state().distances.contains(kBegunMark);
-    return known;
 }
 
 Task<Result<void>> Bookmarking::recover() {
@@ -255,7 +185,7 @@ Task<Result<void>> Bookmarking::recover() {
         ended.push_back(one.number);
     }
     if (ended.empty() || recovery_) co_return ok();
-    MR_CO_TRY(recovery.positions, co_await ask_for(std::move(ended)));
+    MR_CO_TRY(recovery.positions, co_await ask_for_offsets(client_, replica_, lease_.reader, std::move(ended)));
     recovery_ = std::move(recovery);
     co_return ok();
 }
@@ -264,14 +194,13 @@ Task<Result<void>> Bookmarking::open() {
     if (bookmark_ || !number_ || number_ == ended_number_) co_return ok();
     const std::int64_t number = *number_;
     Membership stay = membership_in(replica_.state(), number, lease_.reader);
-    if (partner_) MR_CO_TRY_VOID(co_await partner_->recover(stays()));
     MR_CO_TRY(auto bookmark,
               co_await BookmarkCore::open(client_, {replica_.group().scope, replica_.group().group}, std::move(stay)));
     if (number_ == number && ended_number_ != number) bookmark_ = std::move(bookmark);
     co_return ok();
 }
 
-Task<void> Bookmarking::tidy() { (void)co_await ask_for({}); }
+Task<void> Bookmarking::tidy() { (void)co_await ask_for_offsets(client_, replica_, lease_.reader, {}); }
 
 Task<void> Bookmarking::call_controller() {
     Result<void> done = co_await recover();

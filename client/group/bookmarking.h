@@ -8,7 +8,6 @@
 #pragma once
 
 #include "client/bookmark/bookmark_calls.h"
-#include "client/group/commit_partner.h"
 #include "client/group/leases.h"
 #include "client/group/replica.h"
 
@@ -18,30 +17,25 @@ namespace millrace::client::group {
 bool is_marked(const State& state);
 // Call this after an update that restarts the group, which would drop its mark.
 void keep_mark(const State& before, Updates& updates);
+// Completes what the workers of version 0.7 have committed with the fenced bookmarks of these stays.
+using SettleStays = std::function<Task<Result<void>>(std::vector<std::int64_t> ended, std::vector<Position> committed)>;
 // Stores the offsets of all ended stays, as the next reader would. kFailedPrecondition: a stay has not ended.
-Task<Result<void>> recover_ended_stays(ClientCore& client, Replica& replica, bool unmarks);
+Task<Result<void>> recover_ended_stays(ClientCore& client, Replica& replica, bool unmarks, SettleStays settle = {});
+// Deletes the bookmarks that have lost their markers.
+Task<Result<void>> remove_old_bookmarks(ClientCore& client, const Replica& replica);
 
 class Bookmarking {
 public:
-    // `partner` may be null. `changed` runs after each background call.
-    Bookmarking(ClientCore& client, Replica& replica, const Lease& lease, std::shared_ptr<CommitPartner> partner,
-                std::function<void()> changed)
-        : client_{client},
-          replica_{replica},
-          lease_{lease},
-          partner_{std::move(partner)},
-          changed_{std::move(changed)} {}
+    // `changed` runs after each background call.
+    Bookmarking(ClientCore& client, Replica& replica, const Lease& lease, std::function<void()> changed)
+        : client_{client}, replica_{replica}, lease_{lease}, changed_{std::move(changed)} {}
 
-    // kFailedPrecondition: only some of the group's readers would have a partner.
-    Result<void> check_join() const;
     // Adds the marker and the mark to the record that joins the group.
     void add_join(Updates& updates);
     // Looks at the state, and starts the calls that it needs. Returns false if the reader must leave, because its stay
     // has ended. REQUIRES: the lease holds.
     bool follow_state();
     bool may_acquire() const;
-    // Call this for a record that may acquire segments.
-    void add_beginning(Updates& updates) const;
     // Stores the offsets of ended stays, and removes their markers. The record must acquire no segment.
     void add_recovery(Updates& updates);
     // Removes the marker, if the record that leaves the group stores all that the bookmark has.
@@ -49,9 +43,6 @@ public:
 
     // Null until the bookmark of this stay is open.
     const std::shared_ptr<BookmarkCore>& bookmark() const { return bookmark_; }
-    // Commits with that bookmark and with the partner. `finish` runs once the events may count as finished.
-    Task<Result<void>> commit(TransactionCores transactions, std::vector<Position> positions,
-                              std::function<void()> finish);
     void end_stay();
     // The reader's bookmarks cannot work, for a reason that will not pass.
     const std::optional<Error>& failure() const { return failure_; }
@@ -66,8 +57,6 @@ private:
         std::vector<Position> positions{};
     };
 
-    CommitPartner::Stays stays() const;
-    Task<Result<std::vector<Position>>> ask_for(std::vector<std::int64_t> ended);
     Task<Result<void>> recover();
     Task<Result<void>> open();
     Task<void> call_controller();
@@ -75,12 +64,10 @@ private:
     ClientCore& client_;
     Replica& replica_;
     const Lease& lease_;
-    const std::shared_ptr<CommitPartner> partner_;
     const std::function<void()> changed_;
     std::optional<std::int64_t> number_;  // of this stay
     std::optional<std::int64_t> ended_number_;
     std::shared_ptr<BookmarkCore> bookmark_;
-    std::optional<std::int64_t> unapplied_;  // the stay whose last commit the partner may not have completed
     bool has_ended_markers_ = false;
     std::optional<Recovery> recovery_;
     bool must_tidy_ = false;

@@ -87,6 +87,10 @@ api::ReaderGroupInfo group_info(const GroupName& group, const Config& config) {
 
 Error no_such_group(const GroupName& group) { return does_not_exist(Missing::Kind::kGroup, group.to_string()); }
 
+std::string serialized_config(const GroupName& group, const Config& config) {
+    return to_message(group, config).SerializeAsString();
+}
+
 Task<Result<Config>> create_group(ControllerClient& controller, GroupName group, Config config) {
     using Reply = api::CreateReaderGroupResponse;
     Reply reply;

@@ -12,6 +12,9 @@ namespace millrace::client::group {
 
 Error no_such_group(const GroupName& group);
 
+// A ReaderGroupConfiguration.
+std::string serialized_config(const GroupName& group, const Config& config);
+
 // Returns the stored configuration, whose id shows whether this call created the group.
 Task<Result<Config>> create_group(ControllerClient& controller, GroupName group, Config config);
 Task<Result<Config>> fetch_config(ControllerClient& controller, GroupName group);

@@ -11,6 +11,9 @@
 #include "client/group/group_history.h"
 #include "client/group/lost_streams.h"
 #include "client/group/start_notes.h"
+#include "client/group/worker_marks.h"
+#include "client/keyed/conversion.h"
+#include "client/keyed/workers_admin.h"
 #include "client/streams/saved_position.h"
 #include "client/streams/stream_admin.h"
 
@@ -141,14 +144,30 @@ Task<Result<Position>> GroupAdmin::position_of(StreamName stream, Frontier front
     co_return Position{std::move(stream), std::move(offsets), history};
 }
 
-Task<Result<GroupDescription>> GroupAdmin::describe(GroupName group) {
-    MR_CO_TRY(Snapshot now, co_await snapshot(std::move(group)));
-    co_return co_await description_of(std::move(now.state), now.predates_restore);
+Task<Result<std::optional<keyed::WorkersAdmin>>> GroupAdmin::workers_of(GroupName group, bool converts) {
+    MR_CO_TRY(const State state, co_await with_replica(group));
+    MR_CO_TRY(auto workers, co_await keyed::WorkersAdmin::load_if_marked(client_, group, state));
+    const std::optional<TableName> table = marked_table(state);
+    if (workers || !table || !converts) co_return workers;
+    MR_CO_TRY_VOID(co_await keyed::convert_for_reset(client_, group, *table));
+    co_return co_await keyed::WorkersAdmin::load(client_, group);
 }
 
+Task<Result<GroupDescription>> GroupAdmin::describe(GroupName group) { return describe_now(std::move(group), nullptr); }
+
 Task<Result<GroupDescription>> GroupAdmin::describe_within(GroupName group, ReplayLimits& limits) {
-    MR_CO_TRY(Snapshot now, co_await snapshot(std::move(group), &limits));
-    co_return co_await description_of(std::move(now.state), now.predates_restore);
+    return describe_now(std::move(group), &limits);
+}
+
+Task<Result<GroupDescription>> GroupAdmin::describe_now(GroupName group, ReplayLimits* limits) {
+    MR_CO_TRY(Snapshot now, co_await snapshot(group, limits));
+    MR_CO_TRY(const auto workers, co_await keyed::WorkersAdmin::load_if_marked(client_, group, now.state));
+    const std::optional<TableName> table = marked_table(now.state);
+    if (workers) now = {workers->state(), workers->predates_restore()};
+    MR_CO_TRY(GroupDescription description, co_await description_of(std::move(now.state), now.predates_restore));
+    if (table) description.workers = GroupDescription::Workers{.table = *table};
+    if (workers) MR_CO_TRY_VOID(co_await workers->add_ranges(description));
+    co_return description;
 }
 
 Task<Result<GroupDescription>> GroupAdmin::description_of(State state, bool predates) {
@@ -203,6 +222,8 @@ Task<Result<void>> GroupAdmin::remove(GroupName group) {
 }
 
 Task<Result<void>> GroupAdmin::reader_offline(GroupName group, std::string reader) {
+    MR_CO_TRY(const auto workers, co_await workers_of(group));
+    if (workers) co_return co_await workers->remove_worker(std::move(reader));
     const auto decide = [&](const State& state) -> Result<Updates> {
         if (!state.assigned.contains(reader))
             return Error{ErrorCode::kNotFound, "reader group " + group.to_string() + " has no reader " + reader};
@@ -219,6 +240,9 @@ Task<Result<void>> GroupAdmin::reader_offline(GroupName group, std::string reade
 }
 
 Task<Result<void>> GroupAdmin::recover_readers(GroupName group, bool unmarks) {
+    MR_CO_TRY(const auto workers, co_await workers_of(group));
+    if (workers && !unmarks) co_return ok();
+    if (workers) co_return co_await workers->unmark();
     const auto recover = [&](Replica& replica) -> Task<Result<void>> {
         MR_CO_TRY_VOID(co_await check_group_history(client_, replica));
         co_return co_await recover_ended_stays(client_, replica, unmarks);
@@ -258,6 +282,14 @@ Task<Result<Checkpoint>> GroupAdmin::checkpoint(GroupName group, std::string nam
     MR_CO_TRY_VOID(check_user_name("checkpoint", name));
     Clock& clock = client_.runtime.clock;
     const auto deadline = Deadline::after(clock, std::clamp<Millis>(timeout, Millis{}, std::chrono::years{1}));
+    MR_CO_TRY(const auto workers, co_await workers_of(group));
+    if (workers) {
+        MR_CO_TRY(const records::WorkersCheckpoint taken, co_await workers->checkpoint(name, deadline.when()));
+        const State state = workers->state_at(taken.positions());
+        if (subscription_of(state.config) == GroupConfig::Subscription::kReleaseAtCheckpoint)
+            MR_CO_TRY_VOID(co_await publish_checkpoint(client_, group, state.config, state.unassigned, {}));
+        co_return co_await to_checkpoint(name, state, state.unassigned, false);
+    }
     const auto take = [&](Replica& replica) -> Task<Result<void>> {
         MR_CO_TRY_VOID(co_await check_group_history(client_, replica));
         MR_CO_TRY_VOID(co_await replica.write([&](const State& state) { return plan_checkpoint(state, name); }));
@@ -288,6 +320,13 @@ Task<Result<Checkpoint>> GroupAdmin::checkpoint(GroupName group, std::string nam
 Task<Result<Checkpoint>> GroupAdmin::last_checkpoint(GroupName group) {
     MR_CO_TRY(const Snapshot now, co_await snapshot(group));
     const auto& [state, predates] = now;
+    MR_CO_TRY(const auto workers, co_await keyed::WorkersAdmin::load_if_marked(client_, group, state));
+    if (workers) {
+        // Workers take no checkpoints by themselves. The position that all of them have reached serves as one.
+        const records::WorkersCheckpoint& last = workers->record().checkpoint();
+        const State then = last.positions().empty() ? workers->state() : workers->state_at(last.positions());
+        co_return co_await to_checkpoint(last.name(), then, then.unassigned, workers->predates_restore());
+    }
     const Checkpoints& all = state.checkpoints;
     // `last` misses a checkpoint that had no reader to wait for.
     const auto newest = std::find_if(all.names.rbegin(), all.names.rend(), [&](const std::string& name) {
@@ -300,6 +339,32 @@ Task<Result<Checkpoint>> GroupAdmin::last_checkpoint(GroupName group) {
 }
 
 Task<Result<void>> GroupAdmin::reset(GroupName group, GroupConfig config) {
+    MR_CO_TRY(const State state, co_await with_replica(group));
+    // The workers of version 0.7 notice a reset by themselves.
+    if (!has_ranges(state)) co_return co_await reset_readers(std::move(group), std::move(config));
+    MR_CO_TRY(const auto workers, co_await keyed::WorkersAdmin::load(client_, group));
+    const TableName table = workers ? keyed::table_of(workers->record()) : marked_table(state).value_or(TableName{});
+    if (table.table.empty()) co_return co_await reset_workers(std::move(group), std::move(config), {});
+    co_return Error{
+        ErrorCode::kFailedPrecondition,
+        "the workers of group " + group.to_string() + " keep states in table " + table.to_string() +
+            ". Choose what happens to them, with `--state keep` or `--state clear`, or with reset_workers()"};
+}
+
+Task<Result<void>> GroupAdmin::reset_workers(GroupName group, GroupConfig config, WorkerReset how) {
+    MR_CO_TRY(const auto workers, co_await workers_of(group, true));
+    if (workers) co_return co_await workers->reset(std::move(config), how);
+    co_return co_await reset_readers(std::move(group), std::move(config));
+}
+
+Task<Result<bool>> GroupAdmin::erase_key(GroupName group, std::string key) {
+    MR_CO_TRY(const auto workers, co_await workers_of(group, true));
+    if (workers && !keyed::table_of(workers->record()).table.empty()) co_return co_await workers->erase_key(key);
+    co_return Error{ErrorCode::kFailedPrecondition,
+                    "reader group " + group.to_string() + " has no workers with a table"};
+}
+
+Task<Result<void>> GroupAdmin::reset_readers(GroupName group, GroupConfig config) {
     const auto recovered = recovered_.extract(group.to_string());
     const std::uint64_t ticket = recovered.empty() ? 0 : recovered.mapped();
     const auto restart = [&](Replica& replica) -> Task<Result<void>> {

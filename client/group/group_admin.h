@@ -10,6 +10,10 @@
 
 #include "client/group/frontier.h"
 
+namespace millrace::client::keyed {
+class WorkersAdmin;
+}
+
 namespace millrace::client::group {
 
 class GroupAdmin {
@@ -28,6 +32,8 @@ public:
     Task<Result<Checkpoint>> checkpoint(GroupName group, std::string name, std::chrono::milliseconds timeout);
     Task<Result<Checkpoint>> last_checkpoint(GroupName group);
     Task<Result<void>> reset(GroupName group, GroupConfig config);
+    Task<Result<void>> reset_workers(GroupName group, GroupConfig config, WorkerReset how);
+    Task<Result<bool>> erase_key(GroupName group, std::string key);
     Task<Result<void>> reset_to_checkpoint(GroupName group, Checkpoint checkpoint);
     // The configuration that reset_to_checkpoint() would give the group.
     Task<Result<GroupConfig>> config_at(GroupName group, Checkpoint checkpoint);
@@ -45,6 +51,10 @@ private:
     // Runs `work`, if given, on a fresh replica, and returns the resulting state.
     Task<Result<State>> with_replica(GroupName group, std::function<Task<Result<void>>(Replica&)> work = {},
                                      ReplayLimits* limits = nullptr);
+    Task<Result<GroupDescription>> describe_now(GroupName group, ReplayLimits* limits);
+    // Returns nothing for a group of readers. With `converts`, a group of workers gets key ranges if it has none.
+    Task<Result<std::optional<keyed::WorkersAdmin>>> workers_of(GroupName group, bool converts = false);
+    Task<Result<void>> reset_readers(GroupName group, GroupConfig config);
     Task<Result<GroupDescription>> description_of(State state, bool predates);
     Task<Result<Config>> stored_config(GroupName group);
     // Leaves out the streams that were deleted.

@@ -45,6 +45,12 @@ public:
     Result<void> reset_to_time(const GroupName& name, std::chrono::system_clock::time_point time) override {
         return call(&Admin::reset_to_time, name, time);
     }
+    Result<void> reset_workers(const GroupName& name, const GroupConfig& config, WorkerReset how) override {
+        return call(&Admin::reset_workers, name, config, how);
+    }
+    Result<bool> erase_key(const GroupName& name, const std::string& key) override {
+        return call(&Admin::erase_key, name, key);
+    }
     Result<void> release(const GroupName& name, const Position& position) override {
         return call(&Admin::release, name, position);
     }

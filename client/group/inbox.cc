@@ -10,15 +10,6 @@
 
 namespace millrace::client::group {
 
-namespace {
-
-std::int64_t handled_in(const Lane& lane, const Offsets& unhandled) {
-    const auto found = unhandled.find(lane.segment);
-    return found == unhandled.end() ? lane.returned : found->second;
-}
-
-}  // namespace
-
 void Inbox::notify() {
     if (!std::exchange(changed_, true)) condition_.notify_all();
     ready_.fire();
@@ -127,11 +118,11 @@ Progress Inbox::progress() {
     return progress;
 }
 
-std::vector<Position> Inbox::returned(const Offsets& unhandled) {
+std::vector<Position> Inbox::returned() {
     const MutexLock lock{mutex_};
     std::map<StreamName, Cut> cuts;
     for (const auto& [segment, lane] : lanes_) {
-        if (lane->returned >= 0) cuts[segment.stream].emplace(segment.id, handled_in(*lane, unhandled));
+        if (lane->returned >= 0) cuts[segment.stream].emplace(segment.id, lane->returned);
     }
     std::vector<Position> positions;
     for (auto& [stream, cut] : cuts) positions.push_back({stream, std::move(cut)});
@@ -303,13 +294,13 @@ bool Inbox::announce_moves(const std::function<void(const SegmentKeys&, bool lea
     return true;
 }
 
-void Inbox::settle(const Offsets& unhandled) {
+void Inbox::settle() {
     const MutexLock lock{mutex_};
     if (!by_hand_) {
-        for (const auto& lane : unsettled_) lane->finished = handled_in(*lane, unhandled);
-        std::erase_if(unsettled_, [](const auto& lane) { return lane->finished == lane->returned; });
+        for (const auto& lane : unsettled_) lane->finished = lane->returned;
+        unsettled_.clear();
     }
-    if (unhandled.empty()) must_settle_ = false;
+    must_settle_ = false;
     may_have_moves_ = announces_;
     post(executor_, progressed_);
 }

@@ -86,8 +86,7 @@ public:
     void request_settle();
     Progress progress();
     // The positions after the returned events, in the segments that the reader holds.
-    // `unhandled` has the first event of each segment that was returned, but is to count as unread.
-    std::vector<Position> returned(const Offsets& unhandled = {});
+    std::vector<Position> returned();
     // Extends the lease: poll() returns events only while the uptime is below `until`.
     void extend_lease(Millis until);
     void report_loss();
@@ -104,8 +103,8 @@ public:
     std::optional<Result<GroupReader::Next>> poll(Millis uptime);
     // Calls `announce` for each segment that leaves, and then for each that has arrived. Returns whether it has looked.
     bool announce_moves(const std::function<void(const SegmentKeys&, bool leaves)>& announce);
-    // Finishes the returned events, up to those in `unhandled`.
-    void settle(const Offsets& unhandled = {});
+    // Finishes the returned events.
+    void settle();
     // Returns early if anything has changed since the last poll(). Returns false once after interrupt().
     bool wait(std::chrono::nanoseconds duration);
     // Calls `ready`, under the lock, when anything has changed since the last poll(); or at once if `is_ready`.

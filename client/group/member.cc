@@ -6,6 +6,7 @@
 #include "client/group/config.h"
 #include "client/group/group_history.h"
 #include "client/group/plan.h"
+#include "client/group/worker_marks.h"
 #include "common/runtime/mutant.h"
 #include "common/telemetry/log.h"
 
@@ -24,14 +25,14 @@ Result<void> check_duration(const std::string& what, Millis value, Millis least)
 }  // namespace
 
 Task<Result<std::shared_ptr<Member>>> Member::join(ClientCore& client, GroupName group, GroupReaderOptions options,
-                                                   bool with_bookmark, std::shared_ptr<CommitPartner> partner) {
+                                                   bool with_bookmark) {
     if (options.name.empty()) options.name = random_name(client.runtime.random, "reader");
     MR_CO_TRY_VOID(check_group_name(group));
     MR_CO_TRY_VOID(check_user_name("reader", options.name));
     MR_CO_TRY_VOID(check_duration("takeover timeout", options.takeover_timeout, kTakeoverMin));
     MR_CO_TRY_VOID(check_duration("store interval", options.store_interval, Millis{10}));
     MR_CO_TRY_VOID(check_reader_memory("GroupReaderOptions::memory_bytes", options.memory_bytes));
-    auto member = std::make_shared<Member>(client, std::move(group), options, with_bookmark, std::move(partner));
+    auto member = std::make_shared<Member>(client, std::move(group), options, with_bookmark);
     member->gate_.spawn(client.runtime.executor, [self = member.get()] { return self->run(); });
     while (!member->heartbeat_at_ && !member->ended_) co_await member->changed_.wait();
     // The caller should hear at once if the server refuses the bookmark. Other failures may pass.
@@ -45,8 +46,7 @@ Task<Result<std::shared_ptr<Member>>> Member::join(ClientCore& client, GroupName
     co_return reason;
 }
 
-Member::Member(ClientCore& client, GroupName group, const GroupReaderOptions& options, bool with_bookmark,
-               std::shared_ptr<CommitPartner> partner)
+Member::Member(ClientCore& client, GroupName group, const GroupReaderOptions& options, bool with_bookmark)
     : client_{client},
       lease_{options.name, options.takeover_timeout, client.runtime.random.next()},
       store_interval_{options.store_interval},
@@ -58,7 +58,7 @@ Member::Member(ClientCore& client, GroupName group, const GroupReaderOptions& op
       feed_{client, replica_.state(), inbox_, options.memory_bytes},
       duties_{client, replica_},
       windows_{client} {
-    if (with_bookmark) bookmarking_.emplace(client, replica_, lease_, std::move(partner), [this] { wake(); });
+    if (with_bookmark) bookmarking_.emplace(client, replica_, lease_, [this] { wake(); });
 }
 
 // A busy loop needs no wake-up: it plans again before it waits.
@@ -144,7 +144,13 @@ Result<Updates> Member::plan_outside() {
     const State& state = replica_.state();
     if (std::exchange(inside_, false) && !farewell_sent_) report_loss();
     if (leaving_) return Error{ErrorCode::kClosed, "the reader has left its group"};
-    if (bookmarking_) MR_TRY_VOID(bookmarking_->check_join());
+    if (has_state_mark(state)) {
+        const std::string group = replica_.group().to_string();
+        return Error{
+            ErrorCode::kFailedPrecondition,
+            "reader group " + group + " is marked for workers with state, whose states would lack the events " +
+                "that this reader takes. Use another group, or end that with `millrace group unmark " + group + "`"};
+    }
     if (!bookmarking_ && is_marked(state)) {
         const std::string group = replica_.group().to_string();
         return Error{
@@ -212,7 +218,6 @@ Result<Updates> Member::plan_inside() {
     // Any remaining future segments lie beyond the group's end.
     inbox_.set_at_end(state.active_count() == 0 && !freed && (state.future.empty() || duties_.start_examined()) &&
                       duties_.ends_examined());
-    if (bookmarking_ && acquires) bookmarking_->add_beginning(plan.updates);
     if (leaving_) {
         duties_.add_farewell(plan.updates);
         add_removal(state, name(), plan.updates);
@@ -261,7 +266,7 @@ Task<Result<void>> Member::commit() {
                     Fate::kUnknown};
 }
 
-Task<Result<void>> Member::commit_with(TransactionCores transactions, Offsets unhandled) {
+Task<Result<void>> Member::commit_with(TransactionCores transactions) {
     Clock& clock = client_.runtime.clock;
     const MonotonicTime deadline = clock.now() + client_.timeouts.connect;
     const auto is_refused = [this] {
@@ -276,13 +281,10 @@ Task<Result<void>> Member::commit_with(TransactionCores transactions, Offsets un
         if (is_refused()) co_return Error{ErrorCode::kFenced, what + "its group was reset, or took it for dead"};
         co_return Error{ErrorCode::kUnavailable, what + "its bookmark is not open yet"};
     }
-    const std::vector<Position> positions =
-        inbox_.returned(MR_MUTANT("state.commit_waiting_events") ? Offsets{} : unhandled);
-    const Result<void> committed =
-        co_await bookmarking_->commit(std::move(transactions), positions, [&] { inbox_.settle(unhandled); });
-    if (!committed && MR_MUTANT("bookmarks.settle_after_failure")) {
+    const Result<void> committed = co_await bookmark->commit(std::move(transactions), inbox_.returned());
+    if (committed || MR_MUTANT("bookmarks.settle_after_failure")) {
         inbox_.settle();
-    } else if (!committed && bookmarking_->bookmark() == bookmark) {
+    } else if (bookmarking_->bookmark() == bookmark) {
         inside_ = false;
         report_loss();
         wake();

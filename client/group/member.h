@@ -18,11 +18,9 @@ namespace millrace::client::group {
 class Member {
 public:
     static Task<Result<std::shared_ptr<Member>>> join(ClientCore& client, GroupName group, GroupReaderOptions options,
-                                                      bool with_bookmark = false,
-                                                      std::shared_ptr<CommitPartner> partner = nullptr);
+                                                      bool with_bookmark = false);
 
-    Member(ClientCore& client, GroupName group, const GroupReaderOptions& options, bool with_bookmark,
-           std::shared_ptr<CommitPartner> partner);
+    Member(ClientCore& client, GroupName group, const GroupReaderOptions& options, bool with_bookmark);
 
     Inbox& inbox() { return inbox_; }
     ReaderStats stats() {
@@ -36,8 +34,8 @@ public:
     Task<Result<void>> commit();
     Task<Result<void>> leave();
     // Commits the transactions together with the position after the returned events, and settles those. After an error
-    // the reader joins again. Inbox::returned() explains `unhandled`. REQUIRES: it has joined with a bookmark.
-    Task<Result<void>> commit_with(TransactionCores transactions, Offsets unhandled = {});
+    // the reader joins again. REQUIRES: it has joined with a bookmark.
+    Task<Result<void>> commit_with(TransactionCores transactions);
     // Stops without notifying the group.
     Task<void> stop();
 

@@ -6,6 +6,8 @@
 #include "client/group/bookmarking.h"
 #include "client/group/group_admin.h"
 #include "client/group/group_history.h"
+#include "client/group/worker_marks.h"
+#include "client/keyed/workers_admin.h"
 #include "client/reader/run_cutter.h"
 #include "common/base/crc32c.h"
 #include "common/base/text.h"
@@ -41,7 +43,9 @@ Result<Updates> plan_skip(const State& state, const Segment& segment, const Even
 
 Task<Result<bool>> write_skip(ClientCore& client, Replica& replica, Segment segment, Event event) {
     MR_CO_TRY_VOID(co_await replica.refresh());
-    MR_CO_TRY_VOID(co_await check_group_history(client, replica));
+    MR_CO_TRY(const auto workers,
+              co_await keyed::WorkersAdmin::load_if_marked(client, replica.group(), replica.state()));
+    if (!workers) MR_CO_TRY_VOID(co_await check_group_history(client, replica));
     const std::int64_t generation = replica.state().config.generation;
     // These notes are older than the list of unread segments, so it lacks only segments that the group has finished.
     std::vector<std::string> spent = notes_with(replica.state(), skips_prefix(segment.stream));
@@ -58,8 +62,11 @@ Task<Result<bool>> write_skip(ClientCore& client, Replica& replica, Segment segm
             std::erase_if(spent, [&](const std::string& note) { return note.starts_with(prefix); });
         }
     }
-    const std::string note =
-        skips_prefix(segment) + std::to_string(event.offset) + "~" + std::to_string(crc32c(event.payload.view()));
+    const Skip skip{segment, event.offset, crc32c(event.payload.view())};
+    const std::string note = skip_note(skip);
+    const Error is_read{ErrorCode::kFailedPrecondition, "that is no unread event of the group; nothing was skipped"};
+    if (workers && is_unread) co_return co_await workers->skip(skip);
+    if (workers) co_return workers->state().distances.contains(note) ? Result<bool>{false} : is_read;
     // A second command may have moved the position past the event meanwhile, and only a fresh state has its note.
     if (!is_unread) MR_CO_TRY_VOID(co_await replica.refresh());
     bool is_new = false;
@@ -68,8 +75,9 @@ Task<Result<bool>> write_skip(ClientCore& client, Replica& replica, Segment segm
             return Error{ErrorCode::kFailedPrecondition, "the group is being reset; nothing was skipped"};
         is_new = is_new || !state.distances.contains(note);
         if (!is_unread && !is_new) return Updates{};
-        if (!is_unread)
-            return Error{ErrorCode::kFailedPrecondition, "that is no unread event of the group; nothing was skipped"};
+        if (!is_unread) return is_read;
+        if (has_ranges(state))
+            return Error{ErrorCode::kFailedPrecondition, "a worker is taking over the group. Start one, and try again"};
         MR_TRY(Updates updates, plan_skip(state, segment, event));
         for (const std::string& old : spent) updates.emplace_back(RemoveReader{old});
         updates.emplace_back(SetDistance{note, kDistanceMin});
@@ -79,6 +87,24 @@ Task<Result<bool>> write_skip(ClientCore& client, Replica& replica, Segment segm
 }
 
 }  // namespace
+
+std::string skip_note(const Skip& skip) {
+    return skips_prefix(skip.segment) + std::to_string(skip.offset) + "~" + std::to_string(skip.checksum);
+}
+
+std::vector<Skip> skips_in(const State& state, const StreamName& stream) {
+    std::set<SegmentId> segments;
+    for (const std::string& note : notes_with(state, skips_prefix(stream))) {
+        std::string_view rest = std::string_view{note}.substr(skips_prefix(stream).size());
+        if (const auto id = parse_number<std::int64_t>(take_until(rest, '@'))) segments.insert(SegmentId{*id});
+    }
+    std::vector<Skip> skips;
+    for (const SegmentId id : segments) {
+        for (const auto& [offset, checksum] : skipped_in(state, {id, stream}))
+            skips.push_back({{id, stream}, offset, checksum});
+    }
+    return skips;
+}
 
 std::map<std::int64_t, std::uint32_t> skipped_in(const State& state, const Segment& segment) {
     std::map<std::int64_t, std::uint32_t> skipped;
@@ -104,14 +130,16 @@ Task<Result<PendingSkips>> pending_skips(ClientCore& client, GroupName group, Gr
     const Result<void> refreshed = co_await replica.refresh();
     co_await replica.close();
     MR_CO_TRY_VOID(refreshed);
+    MR_CO_TRY(const auto workers, co_await keyed::WorkersAdmin::load_if_marked(client, group, replica.state()));
+    const State state = workers ? workers->state() : replica.state();
     PendingSkips pending;
     for (std::size_t index = 0; index < now.streams.size(); ++index) {
         const StreamName& stream = now.streams[index].position.stream;
-        if (now.streams[index].deleted || notes_with(replica.state(), skips_prefix(stream)).empty()) continue;
+        if (now.streams[index].deleted || notes_with(state, skips_prefix(stream)).empty()) continue;
         MR_CO_TRY(const auto parts, co_await unread_parts(client, now, index));
         for (const UnreadPart& part : parts) {
             const Segment segment{part.segment, stream};
-            for (const auto& [offset, checksum] : skipped_in(replica.state(), segment)) {
+            for (const auto& [offset, checksum] : skipped_in(state, segment)) {
                 if (offset >= part.offset) pending.emplace_back(segment, offset);
             }
         }

@@ -10,7 +10,16 @@
 
 namespace millrace::client::group {
 
-// The checksums of the payloads, by offset. Pure; any thread.
+struct Skip {
+    Segment segment;
+    std::int64_t offset = 0;
+    std::uint32_t checksum = 0;  // of the payload
+};
+
+// These three are pure; any thread.
+std::string skip_note(const Skip& skip);
+std::vector<Skip> skips_in(const State& state, const StreamName& stream);
+// The checksums, by offset.
 std::map<std::int64_t, std::uint32_t> skipped_in(const State& state, const Segment& segment);
 
 // Returns false if the event was skipped before. Thread rule: executor-confined.

@@ -22,11 +22,15 @@ Task<Updates> note_starts(ClientCore& client, GroupConfig config) {
             starts = one.from->partition_starts;
         else
             starts = co_await find_partition_starts(client, one.stream);
-        std::string note = starts_prefix(one.stream) + spell_starts(starts);
-        if (!starts.empty() && note.size() <= kStartsNoteBytesMax)
-            updates.emplace_back(SetDistance{std::move(note), kDistanceMin});
+        add_starts_note(one.stream, starts, updates);
     }
     co_return updates;
+}
+
+void add_starts_note(const StreamName& stream, const std::vector<std::int64_t>& starts, Updates& updates) {
+    std::string note = starts_prefix(stream) + spell_starts(starts);
+    if (!starts.empty() && note.size() <= kStartsNoteBytesMax)
+        updates.emplace_back(SetDistance{std::move(note), kDistanceMin});
 }
 
 std::vector<std::int64_t> noted_starts(const State& state, const StreamName& stream) {

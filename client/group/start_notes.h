@@ -12,6 +12,7 @@ namespace millrace::client::group {
 
 // These updates follow the first state of a group with this configuration.
 Task<Updates> note_starts(ClientCore& client, GroupConfig config);
+void add_starts_note(const StreamName& stream, const std::vector<std::int64_t>& starts, Updates& updates);
 std::vector<std::int64_t> noted_starts(const State& state, const StreamName& stream);
 
 }  // namespace millrace::client::group

@@ -4,33 +4,34 @@
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
 #include "common/base/error_reasons.h"
+#include "proto/controller/bookmark_calls.h"
 
 namespace millrace::client::keyed {
 
 namespace {
 
-constexpr std::uint8_t kStagedVersion = 1;
+constexpr std::uint8_t kStagedVersion = 2;
 constexpr std::size_t kStagedChecksumBytes = 4;
 
 }  // namespace
 
-std::string slot_key(const SlotName& name, std::size_t key_bytes) {
+std::string slot_key(std::string_view range_id, std::uint16_t partition, std::uint32_t index, std::size_t key_bytes) {
     ByteBuffer bytes;
     LittleEndianWriter out{bytes};
     out.bytes(as_bytes(kSlotPrefix));
-    out.u64(name.generation_tag);
-    out.i64(name.stay);
-    out.u16(name.partition);
-    out.u32(name.index);
+    out.bytes(as_bytes(range_id));
+    out.u16(partition);
+    out.u32(index);
     std::string key{as_text(bytes.view())};
     key.resize(key_bytes);
     return key;
 }
 
-std::optional<SlotName> parse_slot_key(std::string_view key) {
-    if (!key.starts_with(kSlotPrefix) || key.size() < kSlotKeyBytes) return std::nullopt;
-    LittleEndianReader in{as_bytes(key.substr(kSlotPrefix.size()))};
-    return SlotName{in.u64(), in.i64(), in.u16(), in.u32()};
+std::string_view range_of_slot(std::string_view key) { return key.substr(kSlotPrefix.size(), proto::kRangeIdBytes); }
+
+OldSlotOwner old_slot_owner(std::string_view key) {
+    LittleEndianReader in{as_bytes(key.substr(kOldSlotPrefix.size()))};
+    return {in.u64(), in.i64()};
 }
 
 Bytes encode_staged(const StagedBatch& batch) {
@@ -43,8 +44,7 @@ Bytes encode_staged(const StagedBatch& batch) {
     LittleEndianWriter out{bytes};
     out.u8(kStagedVersion);
     out.u8(batch.removes ? 1 : 0);
-    out.i64(batch.last_event.segment.value);
-    out.i64(batch.last_event.offset);
+    out.u64(batch.commit);
     for (const StagedBatch::Row& row : batch.rows) {
         out.u16(static_cast<std::uint16_t>(row.key.size()));
         out.bytes(as_bytes(row.key));
@@ -61,12 +61,17 @@ Result<StagedBatch> decode_staged(ByteView bytes) {
     const ByteView body = bytes.first(bytes.size() - kStagedChecksumBytes);
     if (LittleEndianReader{bytes.subspan(body.size())}.u32() != crc32c(body)) return damaged;
     LittleEndianReader in{body};
-    if (const std::uint8_t version = in.u8(); version != kStagedVersion) {
+    const std::uint8_t version = in.u8();
+    if (version == 0 || version > kStagedVersion) {
         return Error{ErrorCode::kUnsupported, "a row with staged states has version " + std::to_string(version) +
                                                   kProgramReads + std::to_string(kStagedVersion)};
     }
     const std::uint8_t kind = in.u8();
-    StagedBatch batch{{SegmentId{in.i64()}, in.i64()}, kind == 1};
+    StagedBatch batch{.removes = kind == 1};
+    if (version == 1)
+        batch.last_event = {SegmentId{in.i64()}, in.i64()};
+    else
+        batch.commit = in.u64();
     while (in.remaining() > 0 && !in.failed()) {
         const std::string_view key = as_text(in.bytes(in.u16()));
         batch.rows.push_back({key, as_text(in.bytes(in.u32()))});

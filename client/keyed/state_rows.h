@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// How a key of any bytes and length gets a row in a table of states (docs/formats/bookmarks.md#states). Any thread.
+// How a key of any bytes and length gets a row in a table of states (docs/formats/workers.md#states). Any thread.
 #pragma once
 
 #include <string>

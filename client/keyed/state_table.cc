@@ -5,14 +5,13 @@
 #include <array>
 #include <utility>
 
-#include "client/group/group_history.h"
 #include "client/keyed/state_rows.h"
-#include "client/streams/histories.h"
 #include "client/table/calls.h"
 #include "common/base/binary.h"
 #include "common/runtime/at_once.h"
 #include "common/runtime/mutant.h"
 #include "common/telemetry/log.h"
+#include "proto/controller/key_ranges.h"
 
 namespace millrace::client::keyed {
 
@@ -25,10 +24,6 @@ constexpr std::size_t kSlotBytesMax = kMaxTableValueBytes - 64;
 constexpr std::size_t kStateRequestsAtOnce = 8;
 constexpr std::int32_t kSlotsInPage = 1024;
 constexpr std::size_t kPrefetchedKeys = 8;
-
-std::uint64_t generation_tag(const Membership& stay) {
-    return LittleEndianReader{as_bytes(stay.group_id)}.u64() + static_cast<std::uint64_t>(stay.generation);
-}
 
 // Appends the rows as entries without a condition. They share one buffer.
 void add_entries(std::span<const StagedBatch::Row> rows, std::size_t key_bytes, table::Batch& batch) {
@@ -79,56 +74,27 @@ table::Batch batch_with(SegmentId partition, wire::TableEntry slot, std::span<co
     return batch;
 }
 
-std::string how_to_compute_again(const GroupName& group, const std::string& table) {
-    return "To compute the states again and repeat their output, run `millrace group reset " + group.to_string() +
-           " --to head` and `millrace table delete " + table + "`. ";
-}
-
-Error restored_apart(const GroupName& group, const std::string& table) {
-    return {ErrorCode::kFailedPrecondition,
-            "after a restore or a recovery, table " + table + ", the outputs and the position of group " +
-                group.to_string() + " may come from different moments. " + how_to_compute_again(group, table) +
-                "To go on although events may count twice or not at all, run `millrace table put " + table + " '" +
-                std::string{kBindingKey} + "' " + std::string{kAcceptedLoss} + "`"};
+table::Layout for_worker(table::Layout layout) {
+    layout.writes_as_worker = true;
+    return layout;
 }
 
 }  // namespace
 
-Task<Result<std::shared_ptr<StateTable>>> StateTable::open(ClientCore& client, GroupName group, TableName name,
-                                                           int key_bytes) {
-    // A worker that may only use an existing table has no right to create one.
-    Result<table::Layout> layout = co_await table::fetch_layout(client.controller, name);
-    const bool is_missing = !layout && layout.error().is(ErrorCode::kNotFound);
-    if (!layout && !is_missing) co_return layout.error();
-    if (layout) key_bytes = layout->config.primary_key_bytes;
-    if (std::cmp_less(key_bytes, kSlotKeyBytes)) {
-        co_return Error{ErrorCode::kInvalidArgument, "table " + name.to_string() + " has keys of " +
-                                                         std::to_string(key_bytes) + " bytes; states need at least 32"};
-    }
-    if (is_missing) {
-        MR_CO_TRY_VOID(co_await table::create_table(client.controller, name, {.primary_key_bytes = key_bytes}));
-        MR_CO_TRY(layout, co_await table::fetch_layout(client.controller, name));
-    }
-    auto states = std::make_shared<StateTable>(client, std::move(group), std::move(*layout));
-    MR_CO_TRY_VOID(co_await states->check_not_restored());
-    co_return states;
+bool is_layout_of(const table::Layout& layout, const records::WorkersRecord& record) {
+    return layout.partitions.front().id.number() == record.table().number();
 }
 
-// If the first worker began during a backup, only its output may show that, and no binding names the old history. So
-// this check asks the group's log, which the refusal leaves as it is for the next worker.
-Task<Result<void>> StateTable::check_not_restored() {
-    // The row comes first, because a worker that replaces an accepted loss has written to the log before.
-    MR_CO_TRY(const table::Batch row, table_.layout().batch(TableKey{std::string{kBindingKey}}));
-    MR_CO_TRY(const std::optional<TableEntry> stored, co_await table_.get(row));
-    if (stored && stored->value == kAcceptedLoss) co_return ok();
-    group::Replica replica{client_, group_};
-    const Result<void> refreshed = co_await replica.refresh();
-    co_await replica.close();
-    MR_CO_TRY_VOID(refreshed);
-    MR_CO_TRY(const bool predates, co_await group::predates_restore(client_, group_, replica.revision()));
-    if (predates) co_return restored_apart(group_, name());
-    co_return ok();
+Task<Result<table::Layout>> fetch_state_layout(ClientCore& client, const records::WorkersRecord& record) {
+    const TableName name{record.table().scope(), record.table().name()};
+    MR_CO_TRY(table::Layout layout, co_await table::fetch_layout(client.controller, name));
+    if (!is_layout_of(layout, record))
+        co_return Error{ErrorCode::kNotFound, "table " + name.to_string() + " was deleted"};
+    co_return layout;
 }
+
+StateTable::StateTable(ClientCore& client, table::Layout layout)
+    : client_{client}, table_{client, window_, for_worker(std::move(layout)), {}} {}
 
 std::size_t StateTable::partition_of(const std::string& key) {
     padded_.assign(key).resize(static_cast<std::size_t>(table_.layout().config.primary_key_bytes));
@@ -183,7 +149,7 @@ Task<Result<void>> StateTable::load_from(SegmentId partition, std::span<KeyState
     co_return ok();
 }
 
-void StateTable::prepare(const std::vector<KeyState*>& changes, EventEnd last_event) {
+void StateTable::prepare(const std::vector<KeyState*>& changes, std::uint64_t number) {
     // By partition, with the removals apart.
     std::map<std::pair<std::size_t, bool>, std::vector<StagedBatch::Row>> groups;
     encoded_.clear();
@@ -204,7 +170,7 @@ void StateTable::prepare(const std::vector<KeyState*>& changes, EventEnd last_ev
         for (const StagedBatch::Row& row : rows) {
             const std::size_t more = kStagedRowBytes + row.key.size() + row.value.size();
             if (bytes + more > kSlotBytesMax || jobs_.back().batch.rows.size() == kSlotRowsMax) {
-                jobs_.push_back({group.first, {last_event, group.second}});
+                jobs_.push_back({group.first, {number, group.second}});
                 bytes = 0;
             }
             jobs_.back().batch.rows.push_back(row);
@@ -213,15 +179,17 @@ void StateTable::prepare(const std::vector<KeyState*>& changes, EventEnd last_ev
     }
 }
 
-Task<Result<void>> StateTable::stage(Membership stay) {
+Task<Result<void>> StateTable::stage(const std::vector<KeyState*>& changes, std::string range_id,
+                                     std::uint64_t number) {
     const table::Layout& layout = table_.layout();
-    if (const SlotName now{generation_tag(stay), stay.number}; std::exchange(stay_, now) != now) slots_.clear();
+    prepare(changes, number);
     std::vector<std::uint32_t> used(layout.partitions.size());
     for (Job& job : jobs_) {
-        const SlotName name{stay_.generation_tag, stay_.stay, static_cast<std::uint16_t>(job.partition),
-                            used[job.partition]++};
-        const Slot fresh{layout.partitions[job.partition].id, Bytes::copy_of(slot_key(name, layout.key_bytes()))};
-        job.slot = &slots_.try_emplace({job.partition, name.index}, fresh).first->second;
+        const std::uint32_t index = used[job.partition]++;
+        const std::string key =
+            slot_key(range_id, static_cast<std::uint16_t>(job.partition), index, layout.key_bytes());
+        const Slot fresh{layout.partitions[job.partition].id, Bytes::copy_of(key)};
+        job.slot = &slots_.try_emplace({job.partition, index}, fresh).first->second;
     }
     const auto fill = [this](std::size_t i) -> Task<Result<void>> {
         Slot& slot = *jobs_[i].slot;
@@ -270,113 +238,102 @@ Task<Result<void>> StateTable::remove(Slot& slot, std::vector<StagedBatch::Row> 
     co_return ok();
 }
 
-Task<Result<void>> StateTable::recover(Stays stays) {
-    // The list comes first. If the table is still bound to this generation afterwards, all others in it are older.
-    MR_CO_TRY(std::vector<Slot> slots, co_await list_slots());
-    MR_CO_TRY_VOID(co_await check_binding(stays, slots));
-    const auto recover_one = [&](std::size_t i) { return recover_slot(slots[i], stays); };
-    co_return co_await for_each_at_once(client_.runtime.executor, slots.size(), recover_one, kStateRequestsAtOnce);
+Task<void> StateTable::remove_slots() {
+    std::vector<FoundSlot> own;
+    for (const auto& [place, slot] : std::exchange(slots_, {})) {
+        if (slot.version) own.push_back({slot.partition, std::string{as_text(slot.key)}, *slot.version, ""});
+    }
+    return discard(std::move(own));
 }
 
-Task<Result<std::vector<StateTable::Slot>>> StateTable::list_slots() {
-    MR_CO_TRY(std::vector<table::Span> spans, table_.layout().spans({.prefix = std::string{kSlotPrefix}}));
-    std::vector<Slot> slots;
+Task<void> StateTable::discard(std::vector<FoundSlot> slots) {
+    std::ranges::sort(slots, {}, &FoundSlot::partition);
+    std::vector<table::Batch> batches;
+    for (const FoundSlot& slot : slots) {
+        if (batches.empty() || batches.back().partition != slot.partition ||
+            batches.back().entries.size() == kMaxTableBatchKeys)
+            batches.push_back({slot.partition, {}, 0});
+        const StagedBatch::Row row{slot.key, {}};
+        add_entries({&row, 1}, table_.layout().key_bytes(), batches.back());
+    }
+    const auto remove_one = [&](std::size_t i) { return table_.remove(std::move(batches[i])); };
+    (void)co_await for_each_at_once(client_.runtime.executor, batches.size(), remove_one, kStateRequestsAtOnce);
+}
+
+Task<Result<std::vector<FoundSlot>>> StateTable::list_slots(std::string_view prefix,
+                                                            std::function<bool(std::string_view)> wanted) {
+    MR_CO_TRY(std::vector<table::Span> spans, table_.layout().spans({.prefix = std::string{prefix}}));
+    std::vector<FoundSlot> slots;
     const auto list = [&](std::size_t i) -> Task<Result<void>> {
         for (table::Span& span = spans[i];;) {
-            MR_CO_TRY(const std::vector<TableEntry> page, co_await table_.page(span, kSlotsInPage, true));
-            const std::string before = span.from;
-            for (const TableEntry& entry : page) {
-                // A page begins with the last key of the one before.
-                const std::string key = entry.key.primary + entry.key.secondary;
-                if (std::exchange(span.from, key) != key) slots.push_back({span.partition, Bytes::copy_of(key)});
+            MR_CO_TRY(std::vector<TableEntry> page, co_await table_.page(span, kSlotsInPage, false));
+            if (page.empty()) co_return ok();
+            for (TableEntry& entry : page) {
+                span.from = entry.key.primary + entry.key.secondary;
+                if (!wanted || wanted(span.from))
+                    slots.push_back({span.partition, span.from, entry.version.number, std::move(entry.value)});
             }
-            if (span.from == before) co_return ok();
+            // The next key of this length. The prefix ends the carry.
+            for (auto digit = span.from.rbegin(); (*digit = static_cast<char>(*digit + 1)) == 0;) ++digit;
+            if (span.from > span.to) co_return ok();
         }
     };
     MR_CO_TRY_VOID(co_await for_each_at_once(client_.runtime.executor, spans.size(), list));
     co_return slots;
 }
 
-Task<Result<std::string>> StateTable::read(Slot& slot) {
-    MR_CO_TRY(auto rows, co_await table_.get_all(slot.partition, {{slot.key, TableVersion::any().number}}));
-    slot.version = rows.front() ? std::optional{rows.front()->version.number} : std::nullopt;
-    co_return rows.front() ? std::move(rows.front()->value) : std::string{};
-}
-
-Task<Result<void>> StateTable::check_binding(const Stays& stays, std::span<Slot> slots) {
-    const Membership& state = stays.state;
-    const StreamName log{group_.scope, std::string{group::kStateStreamPrefix} + group_.group};
-    MR_CO_TRY(const records::Histories histories, co_await fetch_histories(client_.controller, log));
-    const std::string group = "1 " + group_.to_string() + " " + to_hex(as_bytes(state.group_id)) + " ";
-    const std::string own = group + std::to_string(state.generation) + " ";
-    const std::string history = std::to_string(histories.current());
-    MR_CO_TRY(table::Batch row,
-              table_.layout().batch({std::string{kBindingKey}}, own + history, TableVersion::absent()));
-    MR_CO_TRY(const std::optional<TableEntry> stored, co_await table_.get(row));
-    const std::string table = table_.layout().name.to_string();
-    const bool is_bound = stored && stored->value != kAcceptedLoss;
-    if (!stored && stays.has_begun) {
-        co_return Error{ErrorCode::kFailedPrecondition,
-                        "table " + table + " has lost the states that belong to the position of group " +
-                            group_.to_string() + ". " + how_to_compute_again(group_, table) +
-                            "After a reset to a later position, the states would lack all earlier events"};
-    }
-    if (!is_bound) {
-        if (stored) row.entries.front().key.version = stored->version.number;
-        if (!stored) MR_CO_TRY_VOID(co_await check_nothing_staged(slots));
-        MR_CO_TRY_VOID(co_await table_.put(std::move(row)));
-    }
-    if (!is_bound) co_return ok();
-    // Below feature level 6 a controller names the history 0, and a restored cluster is never below it.
-    const bool has_same_history = stored->value.ends_with(" " + history) || histories.current() == 0 ||
-                                  (stored->value.ends_with(" 0") && histories.ended().empty());
-    if (stored->value.starts_with(group) && !has_same_history) co_return restored_apart(group_, table);
-    if (stored->value.starts_with(own)) co_return ok();
-    if (!stored->value.starts_with("1 " + group_.to_string() + " ")) {
-        co_return Error{ErrorCode::kFailedPrecondition, "table " + table + " holds the states of another group than " +
-                                                            group_.to_string() + ". Use another table"};
-    }
-    co_return Error{ErrorCode::kFailedPrecondition, "table " + table + " holds the states of group " +
-                                                        group_.to_string() +
-                                                        " from before its reset. Delete the table to start without "
-                                                        "states, or keep them with: millrace table remove " +
-                                                        table + " '" + std::string{kBindingKey} + "'"};
-}
-
-// A reset deletes the bookmark that says whether a staged commit has happened, so nobody can complete or drop it. A
-// slot that is staged later does no harm, because the reset has fenced its commit.
-Task<Result<void>> StateTable::check_nothing_staged(std::span<Slot> slots) {
-    const auto check = [&](std::size_t i) -> Task<Result<void>> {
-        MR_CO_TRY(const std::string staged, co_await read(slots[i]));
-        if (staged.empty() || MR_MUTANT("state.keep_interrupted_commit")) co_return ok();
-        co_return Error{ErrorCode::kFailedPrecondition,
-                        "table " + name() + " may lack some changes of a commit that the reset of group " +
-                            group_.to_string() + " has interrupted. Delete the table to start without states, or " +
-                            "accept the loss with: millrace table put " + name() + " '" + std::string{kBindingKey} +
-                            "' " + std::string{kAcceptedLoss}};
+Task<Result<void>> StateTable::complete(const std::vector<FoundSlot>& slots, IsCommitted is_committed) {
+    const auto complete_one = [&](std::size_t i) -> Task<Result<void>> {
+        const FoundSlot& found = slots[i];
+        if (found.staged.empty() || MR_MUTANT("state.recover_nothing")) co_return ok();
+        MR_CO_TRY(StagedBatch batch, decode_staged(as_bytes(found.staged)));
+        const bool applies = is_committed(found, batch);
+        MR_LOG_DEBUG("a batch of states is being recovered", {"committed", applies});
+        if (!applies && !MR_MUTANT("state.recover_uncommitted")) co_return ok();
+        Slot slot{found.partition, Bytes::copy_of(found.key), found.version};
+        const Result<void> applied = co_await apply(slot, std::move(batch));
+        // Only its application changes a slot with a committed batch.
+        co_return !applied && applied.error().is(ErrorCode::kVersionMismatch) ? ok() : applied;
     };
-    co_return co_await for_each_at_once(client_.runtime.executor, slots.size(), check, kStateRequestsAtOnce);
+    co_return co_await for_each_at_once(client_.runtime.executor, slots.size(), complete_one, kStateRequestsAtOnce);
 }
 
-Task<Result<void>> StateTable::recover_slot(Slot& slot, const Stays& stays) {
-    const SlotName name = parse_slot_key(as_text(slot.key)).value();
-    const bool is_old = name.generation_tag != generation_tag(stays.state);
-    const bool has_ended = !is_old && std::ranges::count(stays.ended, name.stay) > 0;
-    const bool is_left_over =
-        is_old || (name.stay < stays.state.number && std::ranges::count(stays.marked, name.stay) == 0);
-    if (!has_ended && !is_left_over) co_return ok();
-    MR_CO_TRY(const std::string staged, co_await read(slot));
-    if (!slot.version) co_return ok();
-    if (has_ended && !staged.empty() && !MR_MUTANT("state.recover_nothing")) {
-        MR_CO_TRY(StagedBatch batch, decode_staged(as_bytes(staged)));
-        const auto covers = [&end = batch.last_event](const Position& position) {
-            return position.offsets.contains(end.segment) && position.offsets.at(end.segment) >= end.offset;
-        };
-        const bool is_committed = std::ranges::any_of(stays.committed, covers);
-        MR_LOG_DEBUG("a batch of states is being recovered", {"committed", is_committed});
-        if (is_committed || MR_MUTANT("state.recover_uncommitted")) co_return co_await apply(slot, std::move(batch));
-    }
-    co_return co_await remove(slot);
+Task<Result<void>> StateTable::settle(const records::WorkersRecord& record, const std::vector<KeyRange>& own) {
+    std::map<std::string, const records::EndedRange*, std::less<>> ended;
+    for (const records::EndedRange& range : record.ended()) ended.emplace(range.id(), &range);
+    const auto ended_of = [&ended](const FoundSlot& slot) {
+        const auto found = ended.find(range_of_slot(slot.key));
+        return found == ended.end() ? nullptr : found->second;
+    };
+    // A range that is newer than the record may be running.
+    const auto is_over = [&record](std::string_view key) {
+        return proto::has_outlived(record, range_of_slot(key)) || MR_MUTANT("workers.remove_running_slots");
+    };
+    MR_CO_TRY(std::vector<FoundSlot> slots, co_await list_slots(kSlotPrefix, is_over));
+    const auto is_committed = [&](const FoundSlot& slot, const StagedBatch& batch) {
+        return ended_of(slot) != nullptr && ended_of(slot)->decided() == batch.commit;
+    };
+    MR_CO_TRY_VOID(co_await complete(slots, is_committed));
+    std::erase_if(slots, [&](const FoundSlot& slot) {
+        const auto is_heir = [&](const KeyRange& keys) { return keys.contains(ended_of(slot)->low()); };
+        return ended_of(slot) != nullptr && std::ranges::none_of(own, is_heir);
+    });
+    co_await discard(std::move(slots));
+    co_return ok();
+}
+
+Task<Result<std::optional<std::string>>> StateTable::read_binding() {
+    MR_CO_TRY(const table::Batch row, table_.layout().batch(TableKey{std::string{kBindingKey}}));
+    MR_CO_TRY(std::optional<TableEntry> stored, co_await table_.get(row));
+    co_return stored ? std::optional{std::move(stored->value)} : std::nullopt;
+}
+
+Task<void> StateTable::remove_old_rows() {
+    std::vector<FoundSlot> rows;
+    if (auto slots = co_await list_slots(kOldSlotPrefix)) rows = std::move(*slots);
+    const std::string binding{kBindingKey};
+    rows.push_back({table_.layout().partitions[partition_of(binding)].id, binding, 0, ""});
+    co_await discard(std::move(rows));
 }
 
 }  // namespace millrace::client::keyed

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The table with the committed states of a group. A commit stages its changes in slots, moves the bookmark, and then
-// applies each slot with one conditional batch (docs/internals/decisions/transactions.md#state-for-each-key).
+// applies each slot with one conditional batch (docs/internals/decisions/workers.md#commits).
 // Thread rule: executor-confined. Lifetime: the client core outlives it.
 #pragma once
 
@@ -9,16 +9,16 @@
 #include <map>
 #include <memory>
 
-#include "client/group/commit_partner.h"
 #include "client/keyed/slot_format.h"
 #include "client/table/table_core.h"
-#include "millrace/reader_group.h"
+#include "proto/records/workers.pb.h"
 
 namespace millrace::client::keyed {
 
 // A key in a worker's cache.
 struct KeyState {
     std::string key;
+    double position = 0;  // among the ranges
     std::optional<std::string> state{};
     bool is_loaded = false;
     bool is_changed = false;
@@ -27,24 +27,49 @@ struct KeyState {
     const std::string& row_name() const { return hashed_name.empty() ? key : hashed_name; }
 };
 
-class StateTable final : public group::CommitPartner {
+struct FoundSlot {
+    SegmentId partition;
+    std::string key;
+    std::int64_t version = 0;
+    std::string staged;  // empty if nothing is
+};
+
+bool is_layout_of(const table::Layout& layout, const records::WorkersRecord& record);
+// kNotFound: the record's table was deleted, and perhaps replaced.
+Task<Result<table::Layout>> fetch_state_layout(ClientCore& client, const records::WorkersRecord& record);
+
+class StateTable {
 public:
-    // Creates the table if it does not exist. kFailedPrecondition: the group is as a restore has left it.
-    static Task<Result<std::shared_ptr<StateTable>>> open(ClientCore& client, GroupName group, TableName name,
-                                                          int key_bytes);
-    StateTable(ClientCore& client, GroupName group, table::Layout layout)
-        : client_{client}, group_{std::move(group)}, table_{client, window_, std::move(layout), {}} {}
+    StateTable(ClientCore& client, table::Layout layout);
 
     // Reads the states of these keys, and marks them as loaded. Once they have `bytes_max`, it leaves the rest out, but
     // never the first key.
     Task<Result<void>> load(std::vector<KeyState*> keys, std::size_t bytes_max);
-    // Takes the changes for the next commit. They must stay as they are until it has ended.
-    void prepare(const std::vector<KeyState*>& changes, EventEnd last_event);
 
-    std::string name() const override { return table_.layout().name.to_string(); }
-    Task<Result<void>> stage(Membership stay) override;
-    Task<Result<void>> apply() override;
-    Task<Result<void>> recover(Stays stays) override;
+    // ---- The commits of one range ----
+
+    // Stores all that an heir needs to complete the commit with this number, without any visible effect. The changes
+    // must stay as they are until apply() has ended.
+    Task<Result<void>> stage(const std::vector<KeyState*>& changes, std::string range_id, std::uint64_t number);
+    // Follows the bookmark's commit.
+    Task<Result<void>> apply();
+    // After the last commit. An heir makes up for a failure.
+    Task<void> remove_slots();
+
+    // ---- What others have left ----
+
+    // Completes the last commits of the record's ended ranges. It also removes the slots that fall to the `own` keys.
+    Task<Result<void>> settle(const records::WorkersRecord& record, const std::vector<KeyRange>& own);
+    // Lists the slots whose keys have the prefix, and that are `wanted`.
+    Task<Result<std::vector<FoundSlot>>> list_slots(std::string_view prefix,
+                                                    std::function<bool(std::string_view key)> wanted = {});
+    // Applies the batches that are committed, unless somebody else does.
+    using IsCommitted = std::function<bool(const FoundSlot&, const StagedBatch&)>;
+    Task<Result<void>> complete(const std::vector<FoundSlot>& slots, IsCommitted is_committed);
+
+    // These two are for the rows of version 0.7.
+    Task<Result<std::optional<std::string>>> read_binding();
+    Task<void> remove_old_rows();
 
 private:
     struct Slot {
@@ -70,22 +95,16 @@ private:
     Task<Result<void>> put(Slot& slot, Bytes value, std::vector<StagedBatch::Row> rows = {});
     Task<Result<void>> remove(Slot& slot, std::vector<StagedBatch::Row> rows = {});
     Task<Result<void>> apply(Slot& slot, StagedBatch batch);
-    Task<Result<std::vector<Slot>>> list_slots();
-    // Returns the slot's value, and notes its version. Both are empty if the row does not exist.
-    Task<Result<std::string>> read(Slot& slot);
-    Task<Result<void>> check_not_restored();
-    Task<Result<void>> check_binding(const Stays& stays, std::span<Slot> slots);
-    Task<Result<void>> check_nothing_staged(std::span<Slot> slots);
-    Task<Result<void>> recover_slot(Slot& slot, const Stays& stays);
+    void prepare(const std::vector<KeyState*>& changes, std::uint64_t number);
+    // REQUIRES: none of these slots will ever have a batch to apply.
+    Task<void> discard(std::vector<FoundSlot> slots);
 
     ClientCore& client_;
-    const GroupName group_;
     table::SendWindow window_;
     table::TableCore table_;
     std::string padded_;                                           // scratch space
     std::vector<Job> jobs_;                                        // of the next commit
     std::deque<std::string> encoded_;                              // the values of its rows with hashed names
-    SlotName stay_;                                                // to which `slots_` belong
     std::map<std::pair<std::size_t, std::uint32_t>, Slot> slots_;  // by partition and index
 };
 

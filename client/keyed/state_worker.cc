@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "client/bridge/home_object.h"
 #include "client/keyed/worker_core.h"
 #include "common/telemetry/log.h"
 
@@ -16,7 +17,7 @@ public:
     StateWorkerFace(ClientCore& client, std::shared_ptr<WorkerCore> core) : client_{client}, core_{std::move(core)} {}
 
     ~StateWorkerFace() override {
-        inbox().when_ready({}, false);
+        core_->doorbell().when_ready({}, false);
         if (has_left_) return;
         if (!client_.home.is_here()) {
             (void)leave();
@@ -45,7 +46,7 @@ public:
     Result<void> close() override {
         if (has_left_ && !failure_) return ok();
         MR_TRY_VOID(check_usable());
-        Result<void> done = block_on<void>(client_.home, [this] { return core_->commit(); });
+        Result<void> done = at_home(&WorkerCore::finish);
         const Result<void> left = leave();
         if (done) done = left;
         if (!done) failure_ = done.error();
@@ -54,17 +55,19 @@ public:
 
     void when_ready(Ready ready) override {
         if (ForkWatch::is_child()) return fire(ready);
-        inbox().when_ready(posted(client_.home, std::move(ready)), !is_idle_);
+        core_->doorbell().when_ready(posted(client_.home, std::move(ready)), !is_idle_);
     }
     void interrupt() override {
         if (ForkWatch::is_child()) return;
         core_->interrupt();
-        inbox().interrupt();
+        core_->doorbell().interrupt();
     }
-    ReaderStats stats() const override { return ForkWatch::is_child() ? ReaderStats{} : core_->member().stats(); }
+    ReaderStats stats() const override { return ForkWatch::is_child() ? ReaderStats{} : core_->stats(); }
 
 private:
-    group::Inbox& inbox() { return core_->member().inbox(); }
+    Result<void> at_home(Task<Result<void>> (WorkerCore::*step)()) {
+        return block_on<void>(client_.home, [this, step] { return (*core_.*step)(); });
+    }
 
     Result<void> check_usable() const {
         MR_TRY_VOID(check_not_forked());
@@ -88,37 +91,28 @@ private:
 
     Result<void> leave() {
         has_left_ = true;
-        return block_on<void>(client_.home, [this] { return core_->leave(); });
+        return at_home(&WorkerCore::leave);
     }
 
     Result<Outcome> work(std::chrono::milliseconds timeout) {
         const Clock& clock = client_.runtime.clock;
-        const group::Millis end = clock.uptime() + std::clamp<group::Millis>(timeout, {}, std::chrono::years{1});
-        for (;;) {
-            const group::Millis now = clock.uptime();
-            const Result<Outcome> found = core_->gather(now);
+        for (const MonotonicTime end = end_of_timeout(clock, timeout);;) {
+            const Result<Outcome> found = core_->gather();
             is_truncation_ = !found && found.error().is(ErrorCode::kTruncated);
-            if (found && *found == Outcome::kWorked) break;
-            if (!found || *found == Outcome::kEndOfStream || now >= end || !inbox().wait(end - now)) return found;
+            if (!found || *found == Outcome::kEndOfStream) return found;
+            if (core_->has_moves()) {
+                MR_TRY_VOID(at_home(&WorkerCore::move_ranges));
+            } else if (*found == Outcome::kWorked) {
+                break;
+            } else if (const MonotonicTime now = clock.now(); now >= end || !core_->doorbell().wait(end - now)) {
+                return found;
+            }
         }
-        Result<void> done = load();
-        // A lost table and a damaged row fail so at once, and a retry would spin without a sign.
-        if (!done && (done.error().is(ErrorCode::kInternal) || done.error().is(ErrorCode::kCorrupt)))
-            return done.error();
-        if (done) MR_TRY_VOID(handle());
-        if (done && core_->is_commit_due()) done = block_on<void>(client_.home, [this] { return core_->commit(); });
-        if (!done && !is_worth_retry(done.error())) return done.error();
+        if (core_->lacks_rows()) MR_TRY_VOID(at_home(&WorkerCore::load));
+        if (const Result<void> handled = core_->handle(); !handled)
+            MR_TRY_VOID(block_on<void>(client_.home, [&] { return core_->confirm(handled.error()); }));
+        if (core_->is_commit_due()) MR_TRY_VOID(at_home(&WorkerCore::commit));
         return Outcome::kWorked;
-    }
-
-    Result<void> load() {
-        if (!core_->lacks_rows()) return ok();
-        return block_on<void>(client_.home, [this] { return core_->load(); });
-    }
-    Result<void> handle() {
-        const Result<void> handled = core_->handle();
-        if (handled) return ok();
-        return block_on<void>(client_.home, [&] { return core_->confirm(handled.error()); });
     }
 
     ClientCore& client_;

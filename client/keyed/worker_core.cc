@@ -1,18 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/keyed/worker_core.h"
 
-#include <algorithm>
-#include <utility>
-
-#include <boost/unordered/unordered_flat_set.hpp>
-
-#include "client/group/group_admin.h"
-#include "client/writer/record_frames.h"
+#include "client/group/calls.h"
+#include "client/group/config.h"
+#include "client/group/duties.h"
+#include "client/group/leases.h"
+#include "client/keyed/conversion.h"
+#include "client/keyed/range.h"
+#include "client/keyed/workers_admin.h"
 #include "client/writer/topic_check.h"
-#include "common/base/text.h"
-#include "common/base/utf8.h"
-#include "common/model/routing_hash.h"
-#include "common/model/segment_words.h"
+#include "common/runtime/backoff.h"
 #include "common/runtime/mutant.h"
 #include "common/telemetry/log.h"
 
@@ -20,346 +17,287 @@ namespace millrace::client::keyed {
 
 namespace {
 
-// The worker reads the missing rows of this many events together.
-constexpr std::size_t kGatheredMax = 1000;
-// A segment moves, and a checkpoint passes, only after the gathered events. So they are about this much work.
-constexpr group::Millis kGatheredWork{100};
-constexpr group::Millis kStepTime{10};
-constexpr std::size_t kShownKeyBytes = 100;
-// What a cached key or an output takes beside its text.
-constexpr std::size_t kCachedOverheadBytes = 160;
 constexpr std::size_t kStateMemoryMin = 64 * 1024;
 constexpr std::size_t kOutputsMax = 64;
-
-std::size_t state_bytes(const std::optional<std::string>& state) { return state ? state->size() : 0; }
-
-// Binary keys and control characters would garble a log.
-std::string shown_key(std::string_view key) {
-    const bool is_text = is_utf8(key);
-    const std::string_view head = utf8_prefix(key, kShownKeyBytes);
-    std::string text;
-    for (const char c : head) {
-        const auto byte = static_cast<unsigned char>(c);
-        const bool is_plain = byte >= ' ' && byte != 0x7f && c != '\\' && (is_text || byte < 0x80);
-        text += is_plain ? std::string{c} : "\\x" + hex_digits(byte, 2);
-    }
-    return "'" + text + (head.size() < key.size() ? "...'" : "'");
-}
+constexpr std::chrono::milliseconds kInterruptPoll{10};
+constexpr std::chrono::seconds kWorkerChoresEvery{1};
+constexpr std::chrono::seconds kRoutingKept{5};
 
 Result<void> check_state_options(const StateOptions& options) {
     const auto refusal = [](const std::string& what) {
         return Error{ErrorCode::kInvalidArgument, "StateOptions::" + what};
     };
     if (!options.handle) return refusal("handle is missing");
-    if (options.table.table.empty()) return refusal("table is missing");
+    if (options.table.table.empty() && !options.table.scope.empty()) return refusal("table has no name");
     if (options.outputs.size() > kOutputsMax) return refusal("outputs has more than 64 streams");
     if (options.memory_bytes < kStateMemoryMin) return refusal("memory_bytes is below 64 KiB");
-    return ok();
+    if (options.commit_interval < group::Millis{10} || options.commit_interval > group::kTakeoverMax)
+        return refusal("commit_interval can be 10 ms to 1 h");
+    if (options.takeover_timeout < group::kTakeoverMin || options.takeover_timeout > group::kTakeoverMax)
+        return refusal("takeover_timeout can be 1 s to 1 h");
+    return check_user_name("worker", options.name);
 }
 
-}  // namespace
+class RangeWorker final : public WorkerCore {
+    using Outcome = StateWorker::Outcome;
 
-class WorkerCore::Context final : public KeyContext {
 public:
-    Context(WorkerCore& worker, KeyState& cached)
-        : KeyContext{cached.key, cached.state, cached.hashed_name.empty() ? 0 : cached.key.size()}, worker_{worker} {}
+    RangeWorker(ClientCore& client, GroupName group, StateOptions options)
+        : workplace_{client, std::move(group), std::move(options)} {}
 
-    Result<void> write(std::size_t output, std::string_view routing_key, std::string_view payload) override {
-        if (output >= worker_.writers_.size()) {
-            failure =
-                Error{ErrorCode::kInvalidArgument, "StateOptions::outputs has no stream at " + std::to_string(output)};
-            return *failure;
+    Task<Result<void>> start() {
+        const StateOptions& options = workplace_.options;
+        MR_CO_TRY(config_, co_await group::fetch_config(client_.controller, workplace_.group));
+        for (const StreamName& output : options.outputs) {
+            MR_CO_TRY(auto writer, co_await TransactionalWriterCore::open(client_, output, {}));
+            MR_CO_TRY(const bool is_topic,
+                      co_await ask_if_topic(client_.controller, output, client_.controller.normally()));
+            workplace_.writers.push_back({std::move(writer), is_topic});
         }
-        if (payload.size() > kMaxEventBytes) return too_large_for_stream(payload.size());
-        if (worker_.writers_[output].is_topic) MR_TRY_VOID(is_stored_whole({routing_key, payload}));
-        worker_.outputs_.push_back({output, std::string{routing_key}, std::string{payload}});
-        worker_.output_bytes_ += kCachedOverheadBytes + routing_key.size() + payload.size();
+        MR_CO_TRY(records::WorkersRecord record,
+                  co_await admit_worker(client_, workplace_.group, options.table, options.key_bytes));
+        workplace_.link = std::make_shared<Link>(
+            client_, worker_identity(workplace_.group, options.table, options.name, options.takeover_timeout),
+            std::move(record), workplace_.doorbell);
+        MR_CO_TRY_VOID(co_await link().start());
+        gate_.spawn(client_.runtime.executor, [this] { return do_chores(); });
+        co_return ok();
+    }
+
+    Result<Outcome> gather() override {
+        workplace_.doorbell->clear();
+        current_ = nullptr;
+        if (link().has_news()) MR_TRY_VOID(follow_news());
+        if (has_moves()) return Outcome::kWorked;
+        for (std::size_t left = ranges_.size(); left > 0; --left) {
+            current_ = ranges_[turn_++ % ranges_.size()].get();
+            MR_TRY_VOID(current_->gather());
+            if (current_->has_work()) return Outcome::kWorked;
+        }
+        current_ = nullptr;
+        return orders_ && orders_->reply.is_at_end() ? Outcome::kEndOfStream : Outcome::kTimedOut;
+    }
+
+    bool has_moves() const override { return !grants_.empty() || !lost_.empty(); }
+
+    Task<Result<void>> move_ranges() override {
+        for (Range* const range : std::exchange(lost_, {})) co_await drop(*range);
+        if (grants_.empty()) co_return ok();
+        const std::vector<Grant> grants = std::exchange(grants_, {});
+        const Result<void> settled = co_await settle(grants);
+        if (!settled) {
+            const Result<void> outcome = co_await judge_failure(settled.error(), grants.front().range.id());
+            for (const Grant& grant : grants) grant.status->end(records::RangeReport::ENDED);
+            link().hurry();
+            co_return outcome;
+        }
+        for (const Grant& grant : grants) {
+            ranges_.push_back(std::make_unique<Range>(workplace_, orders_->record, grant, layout_));
+            ranges_.back()->follow(*orders_);
+            MR_LOG_DEBUG("a key range starts", {"low", grant.range.low()}, {"high", grant.range.high()});
+        }
+        share_memory();
+        co_return ok();
+    }
+
+    bool lacks_rows() const override { return current_ != nullptr && current_->lacks_rows(); }
+
+    Task<Result<void>> load() override {
+        const Result<void> loaded = co_await current_->load();
+        // A lost table and a damaged row fail so at once, and a retry would spin without a sign.
+        if (loaded || (can_pass(loaded.error()) && !loaded.error().is(ErrorCode::kInternal))) co_return ok();
+        co_return co_await confirm(loaded.error());
+    }
+
+    Result<void> handle() override { return current_ != nullptr ? current_->handle() : ok(); }
+
+    Task<Result<void>> confirm(Error error) override {
+        MR_CO_TRY_VOID(co_await unless_lost(std::move(error), current_->id()));
+        co_await drop(*current_);
+        co_return ok();
+    }
+
+    bool is_commit_due() const override { return current_ != nullptr && current_->is_commit_due(); }
+
+    Task<Result<void>> commit() override {
+        co_await pause_after_failure();
+        Range& range = *current_;
+        const Result<void> done = co_await range.commit();
+        if (done) backoff_.reset();
+        Result<void> outcome = ok();
+        if (!done) outcome = co_await judge_failure(done.error(), range.id());
+        if (!done || range.is_ending()) co_await drop(range);
+        co_return outcome;
+    }
+
+    Task<Result<void>> finish() override {
+        Result<void> outcome = ok();
+        for (const std::unique_ptr<Range>& range : ranges_) {
+            range->end();
+            const Result<void> done = co_await range->commit();
+            // The range's next worker repeats these events.
+            if (done || done.error().is(ErrorCode::kFenced)) continue;
+            outcome = co_await unless_lost(done.error(), range->id());
+            if (!outcome) co_return outcome;
+        }
+        if (!ranges_.empty()) co_await release();
+        co_return outcome;
+    }
+
+    Task<Result<void>> leave() override {
+        const Result<void> left = co_await link().leave();
+        co_await stop();
+        co_return left;
+    }
+
+    Task<void> stop() override {
+        gate_.shut();
+        stopping_.notify_all();
+        co_await link().stop();
+        lost_.clear();
+        while (!ranges_.empty()) co_await drop(*ranges_.back());
+        co_await gate_.close();
+    }
+
+    Error about_running_event(const Error& error) const override {
+        return current_ != nullptr ? current_->about_running_event(error) : error;
+    }
+    std::size_t memory_used() const override {
+        std::size_t bytes = 0;
+        for (const std::unique_ptr<Range>& range : ranges_) bytes += range->memory_used();
+        return bytes;
+    }
+    void interrupt() override { workplace_.is_interrupted.store(true, std::memory_order_relaxed); }
+    Doorbell& doorbell() override { return *workplace_.doorbell; }
+    ReaderStats stats() const override {
+        return {workplace_.counts.segments, workplace_.counts.buffered_bytes, workplace_.counts.retries};
+    }
+
+private:
+    Link& link() { return *workplace_.link; }
+    static bool can_pass(const Error& error) { return is_worth_retry(error) && !error.is(ErrorCode::kCorrupt); }
+
+    Result<void> follow_news() {
+        MR_TRY(Link::News news, link().take_news());
+        orders_ = std::move(news.orders);
+        std::ranges::move(news.grants, std::back_inserter(grants_));
+        std::erase_if(grants_,
+                      [this](const Grant& one) { return proto::has_outlived(*orders_->record, one.range.id()); });
+        lost_.clear();
+        for (const std::unique_ptr<Range>& range : ranges_) {
+            if (proto::has_outlived(*orders_->record, range->id()))
+                lost_.push_back(range.get());
+            else
+                range->follow(*orders_);
+        }
         return ok();
     }
 
-    std::optional<Error> failure;  // counts even if the handler ignores it
+    // No state may be read before the last commits of all ended ranges have reached the table.
+    Task<Result<void>> settle(const std::vector<Grant>& grants) {
+        const SharedRecord record = orders_->record;
+        if (record->table().name().empty()) co_return ok();
+        co_await pause_after_failure();
+        if (!layout_ || !is_layout_of(*layout_, *record)) {
+            MR_CO_TRY(layout_, co_await fetch_state_layout(client_, *record));
+        }
+        if (MR_MUTANT("workers.read_before_settling")) co_return ok();
+        std::vector<KeyRange> own;
+        for (const Grant& grant : grants) own.push_back(proto::keys_of(grant.range));
+        StateTable table{client_, *layout_};
+        MR_CO_TRY_VOID(co_await table.settle(*record, own));
+        link().note_settled(*record);
+        co_return ok();
+    }
 
-private:
-    WorkerCore& worker_;
+    Task<void> drop(Range& range) {
+        co_await range.stop();
+        if (current_ == &range) current_ = nullptr;
+        std::erase_if(ranges_, [&range](const std::unique_ptr<Range>& one) { return one.get() == &range; });
+        share_memory();
+    }
+
+    void share_memory() {
+        workplace_.memory_bytes = workplace_.options.memory_bytes / std::max<std::size_t>(ranges_.size(), 1);
+    }
+
+    Task<Result<void>> unless_lost(Error error, std::string id) {
+        const auto now = co_await describe_workers(client_, workplace_.group, false);
+        if (now && proto::has_outlived(now->record(), id)) co_return ok();
+        co_return error;
+    }
+
+    // For a failure that has ended a range.
+    Task<Result<void>> judge_failure(Error error, std::string id) {
+        // A fence is the ordinary end of a range whose keys another worker needs.
+        if (error.is(ErrorCode::kFenced)) co_return ok();
+        MR_LOG_WARN("a worker's commit has failed", {"group", workplace_.group.to_string()}, {"reason", error});
+        retry_at_ = client_.runtime.clock.now() + backoff_.next();
+        if (can_pass(error)) co_return ok();
+        co_return co_await unless_lost(std::move(error), std::move(id));
+    }
+
+    Task<void> pause_after_failure() {
+        Clock& clock = client_.runtime.clock;
+        while (clock.now() < retry_at_ && !workplace_.is_interrupted.exchange(false, std::memory_order_relaxed))
+            co_await sleep_for(clock, kInterruptPoll);
+    }
+
+    // The worker of the first range looks after the whole group. A failure only postpones a chore.
+    Task<void> do_chores() {
+        Clock& clock = client_.runtime.clock;
+        MonotonicTime next_release = clock.now();
+        MonotonicTime next_routing = clock.now();
+        for (; !gate_.closed(); co_await stopping_.wait_until(clock, clock.now() + kWorkerChoresEvery)) {
+            const SharedRecord record = link().record();
+            if (record->ranges(0).worker() != link().worker()) continue;
+            if (record->inputs_size() == 1 && !record->inputs(0).is_pruned() && clock.now() >= next_routing) {
+                next_routing = clock.now() + kRoutingKept;
+                const auto routing = co_await fetch_routing(client_, proto::stream_of(record->inputs(0)));
+                if (routing) link().set_routing(*routing);
+            }
+            if (clock.now() >= next_release && !gate_.closed()) {
+                if (auto config = co_await group::fetch_config(client_.controller, workplace_.group)) config_ = *config;
+                const group::Millis interval{config_.checkpoint_interval_ms};
+                next_release = clock.now() + (interval.count() > 0 ? std::min(interval, group::kTakeoverMax)
+                                                                   : GroupConfig{}.checkpoint_interval);
+                co_await release();
+            }
+            if (gate_.closed()) co_return;
+        }
+    }
+
+    Task<void> release() {
+        if (group::subscription_of(config_) == GroupConfig::Subscription::kReleaseAtCheckpoint &&
+            config_.checkpoint_interval_ms > 0)
+            (void)co_await release_handled(client_, workplace_.group);
+    }
+
+    Workplace workplace_;
+    ClientCore& client_ = workplace_.client;
+    group::Config config_;
+    std::optional<table::Layout> layout_;
+    std::shared_ptr<const Orders> orders_;
+    std::vector<Grant> grants_;
+    std::vector<std::unique_ptr<Range>> ranges_;
+    std::vector<Range*> lost_;
+    Range* current_ = nullptr;
+    std::size_t turn_ = 0;
+    Backoff backoff_{std::chrono::milliseconds{50}, std::chrono::seconds{1}};
+    MonotonicTime retry_at_ = MonotonicTime::min();
+    Signal stopping_;
+    Gate gate_;
 };
 
+}  // namespace
+
 Task<Result<std::shared_ptr<WorkerCore>>> WorkerCore::join(ClientCore& client, GroupName group, StateOptions options) {
+    if (options.name.empty()) options.name = group::random_name(client.runtime.random, "worker");
+    MR_CO_TRY_VOID(group::check_group_name(group));
     MR_CO_TRY_VOID(check_state_options(options));
-    group::GroupAdmin admin{client};
-    MR_CO_TRY(const GroupConfig config, co_await admin.configuration(group));
-    if (config.streams.size() != 1) {
-        co_return Error{ErrorCode::kInvalidArgument,
-                        "reader group " + group.to_string() + " reads several streams, but a key's state needs one"};
-    }
-    auto worker = std::make_shared<WorkerCore>(client, group, config.streams.front().stream, options);
-    for (const StreamName& output : options.outputs) {
-        MR_CO_TRY(auto writer, co_await TransactionalWriterCore::open(client, output, {}));
-        MR_CO_TRY(const bool is_topic, co_await ask_if_topic(client.controller, output, client.controller.normally()));
-        worker->writers_.push_back({std::move(writer), is_topic});
-    }
-    MR_CO_TRY(worker->table_, co_await StateTable::open(client, group, options.table, options.key_bytes));
-    const GroupReaderOptions reader{.name = options.name,
-                                    .takeover_timeout = options.takeover_timeout,
-                                    .store_interval = options.commit_interval,
-                                    .on_revoked = [](const SegmentKeys&) {}};
-    MR_CO_TRY(worker->member_, co_await group::Member::join(client, std::move(group), reader, true, worker->table_));
-    co_return worker;
-}
-
-Result<StateWorker::Outcome> WorkerCore::gather(group::Millis uptime) {
-    if (has_waiting() || is_commit_due_) {
-        if (std::optional<Error> failure = member_->inbox().failure()) return std::move(*failure);
-        if (!member_->inbox().has_unreported_loss()) return StateWorker::Outcome::kWorked;
-        drop_uncommitted();
-    }
-    Result<StateWorker::Outcome> outcome = take_events(uptime);
-    find_states();
-    return outcome;
-}
-
-Result<StateWorker::Outcome> WorkerCore::take_events(group::Millis uptime) {
-    using Outcome = StateWorker::Outcome;
-    group::Inbox& inbox = member_->inbox();
-    std::size_t bytes = 0;
-    while (gathered_.size() < gathered_max_ && bytes < options_.memory_bytes / 8 && !is_commit_due_) {
-        auto next = inbox.poll(uptime);
-        if (!next) {
-            // The gathered events point into the cache, from which a move takes states.
-            if (!gathered_.empty()) break;
-            is_commit_due_ = !inbox.announce_moves(std::bind_front(&WorkerCore::follow_move, this));
-            continue;
-        }
-        if (!next->ok()) return std::move(*next).error();
-        const GroupReader::Outcome outcome = (*next)->outcome;
-        if (outcome == GroupReader::Outcome::kEvent) {
-            MR_TRY_VOID(add(std::move(**next)));
-            bytes += kCachedOverheadBytes + gathered_.back().key.size();
-        }
-        if (outcome != GroupReader::Outcome::kTimedOut && outcome != GroupReader::Outcome::kEndOfStream) continue;
-        if (!gathered_.empty()) break;
-        return outcome == GroupReader::Outcome::kTimedOut ? Outcome::kTimedOut : Outcome::kEndOfStream;
-    }
-    return Outcome::kWorked;
-}
-
-Result<void> WorkerCore::add(GroupReader::Next next) {
-    Segment& segment = segments_.at(next.event.segment);
-    Gathered& one = gathered_.emplace_back(std::move(next.event), next.end_offset, std::string{}, &segment);
-    running_ = &one;
-    // Only the records of a topic have a timestamp, and only there does a missing key mean that the writer gave none.
-    if (!options_.key && !one.event.key && !one.event.timestamp_ms)
-        return about_event(one, {ErrorCode::kInvalidArgument, "a plain event has no key, so set StateOptions::key"});
-    one.key = options_.key ? options_.key(one.event) : one.event.key.value_or("");
-    return ok();
-}
-
-// In a loop of their own, the lookups wait for memory together.
-void WorkerCore::find_states() {
-    for (Gathered& one : waiting()) {
-        States& states = one.segment->states;
-        auto found = states.find(one.key);
-        if (found == states.end()) {
-            auto cached = std::make_unique<KeyState>(KeyState{one.key});
-            const std::string_view key = cached->key;
-            cached_bytes_ += kCachedOverheadBytes + key.size();
-            found = states.emplace(key, std::move(cached)).first;
-        }
-        one.cached = found->second.get();
-        if (one.cached->state) __builtin_prefetch(one.cached->state->data());
-    }
-}
-
-void WorkerCore::follow_move(const SegmentKeys& keys, bool leaves) {
-    if (!leaves) return void(segments_.try_emplace(keys.segment, keys));
-    if (keys.is_lost) drop_uncommitted();
-    if (MR_MUTANT("state.keep_moved_states") && !keys.is_lost) return;
-    for (const auto& [key, cached] : segments_.at(keys.segment).states)
-        cached_bytes_ -= kCachedOverheadBytes + key.size() + state_bytes(cached->state);
-    segments_.erase(keys.segment);
-}
-
-// A reader loses all its segments at once.
-void WorkerCore::drop_uncommitted() {
-    gathered_.clear();
-    next_ = 0;
-    changed_.clear();
-    outputs_.clear();
-    for (auto& [id, segment] : segments_) segment.states.clear();
-    cached_bytes_ = output_bytes_ = 0;
-    commit_at_.reset();
-    is_commit_due_ = false;
-}
-
-Task<Result<void>> WorkerCore::load() {
-    std::vector<KeyState*> keys;
-    boost::unordered_flat_set<const KeyState*> wanted;
-    for (const Gathered& one : waiting()) {
-        if (one.cached->is_loaded || !wanted.insert(one.cached).second) continue;
-        if (!one.segment->routing) {
-            MR_CO_TRY(TopicKeys routing, co_await routings_.routing_of(one.event.segment));
-            one.segment->routing.emplace(std::move(routing));
-        }
-        MR_CO_TRY_VOID(check_routing(one));
-        keys.push_back(one.cached);
-        if (keys.size() == loaded_max_) break;
-    }
-    const std::size_t bytes_max = options_.memory_bytes / 4;
-    const Result<void> done = co_await table_->load(keys, bytes_max);
-    std::size_t bytes = 0;
-    for (const KeyState* key : keys) bytes += state_bytes(key->state);
-    cached_bytes_ += bytes;
-    const auto loaded = static_cast<std::size_t>(std::ranges::count_if(keys, &KeyState::is_loaded));
-    loaded_max_ = std::clamp<std::size_t>(loaded * bytes_max / (bytes + 1), 1, kGatheredMax);
-    co_return done;
-}
-
-// Only a key that follows its segment's routing has one segment at a time, and so one worker and one cached state.
-Result<void> WorkerCore::check_routing(const Gathered& one) const {
-    const TopicKeys& routing = *one.segment->routing;
-    const KeyRange& range = one.segment->keys.range;
-    const double position = routing ? routing->position_of(as_bytes(one.key)) : routing_position(one.key);
-    if (range.low <= position && position <= range.high) return ok();
-    std::string cause = "StateOptions::key must return the routing key with which the event was written";
-    if (routing && !one.event.key && one.key.empty()) {
-        cause = "Its record has no key, and producers spread such records over all segments";
-    } else if (routing && one.event.key == one.key && routing->has_kafka_hash()) {
-        cause =
-            "The producer's partitioner differs from the topic's (librdkafka needs partitioner=murmur2_random), or "
-            "the producer had not yet learnt that the topic has " +
-            counted(routing->partitions.size(), "partition");
-    } else if (routing && one.event.key == one.key) {
-        cause = "The producer's partitioner differs from the topic's, which has Millrace's hash";
-    }
-    return about_event(one, {ErrorCode::kInvalidArgument, "a key does not belong to its event's segment. " + cause});
-}
-
-Result<void> WorkerCore::handle() {
-    if (is_commit_due_ || !has_waiting()) return ok();
-    const Clock& clock = client_.runtime.clock;
-    const group::Millis began = clock.uptime();
-    if (!commit_at_) commit_at_ = began + options_.commit_interval;
-    const group::Millis end = std::min(began + kStepTime, *commit_at_);
-    const std::size_t first = next_;
-    group::Millis now = began;
-    while (has_waiting() && gathered_[next_].cached->is_loaded) {
-        running_ = &gathered_[next_];
-        if (const Result<void> done = handle_one(*running_); !done) return about_event(*running_, done.error());
-        ++next_;
-        now = clock.uptime();
-        is_commit_due_ = memory_used() > options_.memory_bytes;
-        if (is_commit_due_ || now >= end || is_interrupted_.load(std::memory_order_relaxed)) break;
-    }
-    is_interrupted_.store(false, std::memory_order_relaxed);
-    const std::size_t work = (next_ - first) * static_cast<std::size_t>(kGatheredWork.count());
-    const auto took = static_cast<std::size_t>((now - began).count());
-    gathered_max_ = took == 0 ? kGatheredMax : std::clamp<std::size_t>(work / took, 1, kGatheredMax);
-    // Once no event waits, the inbox asks for the commit.
-    if (has_waiting()) {
-        is_commit_due_ = is_commit_due_ || now >= *commit_at_;
-    } else {
-        gathered_.clear();
-        next_ = 0;
-    }
-    return ok();
-}
-
-Result<void> WorkerCore::handle_one(const Gathered& one) {
-    KeyState& cached = *one.cached;
-    const bool had_state = cached.state.has_value();
-    const std::size_t before = state_bytes(cached.state);
-    Context context{*this, cached};
-    const Result<void> handled = options_.handle(one.event, context);
-    cached_bytes_ += state_bytes(cached.state) - before;
-    MR_TRY_VOID(handled);
-    if (context.failure) return *context.failure;
-    // A batch that the table refuses after the commit would stop every recovery.
-    if (cached.state) MR_TRY_VOID(context.check_state_size(cached.state->size()));
-    if ((had_state || cached.state) && !std::exchange(cached.is_changed, true)) changed_.push_back(&cached);
-    last_event_ = {one.event.segment, one.end_offset};
-    return ok();
-}
-
-Error WorkerCore::about_event(const Gathered& one, const Error& error) const {
-    const std::string place = spell_segment(one.event.segment) + "@" + std::to_string(one.event.offset);
-    const std::string key = one.cached != nullptr ? ", with the key " + shown_key(one.key) : "";
-    const std::string detail = error.detail() + ". The event is " + place + " of " + stream_.to_string() + key +
-                               ". To go on without it, run `millrace group skip " + group_.to_string() + " " + place +
-                               "`";
-    return Error{error.code(), detail, error.fate()}.because(error.reason());
-}
-
-Error WorkerCore::about_running_event(const Error& error) const {
-    const auto is_running = [this](const Gathered& one) { return &one == running_; };
-    return std::ranges::any_of(gathered_, is_running) ? about_event(*running_, error) : error;
-}
-
-Task<Result<void>> WorkerCore::confirm(Error error) {
-    const Result<void> stored = co_await member_->commit();
-    if (stored || !stored.error().is(ErrorCode::kFenced)) co_return error;
-    drop_uncommitted();
-    co_return ok();
-}
-
-Task<void> WorkerCore::pause_after_failure() {
-    Clock& clock = client_.runtime.clock;
-    while (clock.now() < retry_at_ && !is_interrupted_.exchange(false, std::memory_order_relaxed))
-        co_await sleep_for(clock, kStepTime);
-}
-
-Task<Result<void>> WorkerCore::write_outputs(TransactionCores& transactions) {
-    std::vector<WriterCore*> events(writers_.size());
-    for (const Output& output : outputs_) {
-        if (events[output.stream] == nullptr) {
-            MR_CO_TRY(auto transaction, co_await writers_[output.stream].transactions->begin());
-            events[output.stream] = transaction->events().get();
-            transactions.push_back(std::move(transaction));
-        }
-        MR_CO_TRY_VOID(events[output.stream]->write_record({output.key, output.payload}, {}));
-    }
-    co_return ok();
-}
-
-Task<Result<void>> WorkerCore::commit() {
-    co_await pause_after_failure();
-    table_->prepare(changed_, last_event_);
-    group::Offsets unhandled;
-    for (const Gathered& one : waiting()) unhandled.try_emplace({one.event.segment, stream_}, one.event.offset);
-    TransactionCores transactions;
-    Result<void> done = co_await write_outputs(transactions);
-    if (done) done = co_await member_->commit_with(transactions, std::move(unhandled));
-    for (const auto& transaction : transactions) {
-        // An open transaction would delay changes of its stream until its lease ends. A committed one refuses this.
-        if (!done) (void)co_await transaction->abort();
-        co_await transaction->close();
-    }
-    if (!done) {
-        MR_LOG_WARN("a worker's commit has failed", {"table", options_.table.to_string()}, {"reason", done.error()});
-        retry_at_ = client_.runtime.clock.now() + backoff_.next();
-        co_return done;
-    }
-    backoff_.reset();
-    commit_at_.reset();
-    is_commit_due_ = false;
-    for (KeyState* cached : std::exchange(changed_, {})) cached->is_changed = false;
-    outputs_.clear();
-    output_bytes_ = 0;
-    if (cached_bytes_ > options_.memory_bytes / 4 * 3) evict();
-    co_return ok();
-}
-
-// The changes up to the next commit get half of the memory. REQUIRES: no state is changed.
-void WorkerCore::evict() {
-    const double share = 1 - static_cast<double>(options_.memory_bytes) / 2 / static_cast<double>(cached_bytes_);
-    double due = 0;
-    for (auto& [id, segment] : segments_) {
-        erase_if(segment.states, [&](const States::value_type& entry) {
-            if ((due += share) < 1) return false;
-            due -= 1;
-            cached_bytes_ -= kCachedOverheadBytes + entry.first.size() + state_bytes(entry.second->state);
-            return true;
-        });
-    }
-    find_states();
+    auto worker = std::make_shared<RangeWorker>(client, std::move(group), std::move(options));
+    MR_CO_TRY_VOID(co_await worker->start());
+    co_return std::shared_ptr<WorkerCore>{std::move(worker)};
 }
 
 }  // namespace millrace::client::keyed

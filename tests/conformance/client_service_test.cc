@@ -190,7 +190,7 @@ TEST_P(ClientConformance, AWorkerKeepsItsCountsInATable) {
     int counted = 0;
     while (const auto row = scan->next().value()) counted += row->value == "xx" ? 1 : 0;
     EXPECT_EQ(counted, 1500);
-    EXPECT_EQ(rows->size().value(), 1501U) << "only the binding stays beside the keys";
+    EXPECT_EQ(rows->size().value(), 1500U);
 }
 
 TEST_P(ClientConformance, AWorkersStepEndsAfterASlowEventOrAnInterrupt) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Exact state for each routing key (docs/use/state.md). A handler gets each event with its key's state, changes that
+// Exact state for each key (docs/use/state.md). A handler gets each event with its key's state, changes that
 // state, and may write output. State and output take effect exactly once, through splits, merges and failures. The
 // handler itself may run again for an event, so it must have no other effect.
 #pragma once
@@ -23,6 +23,8 @@
 namespace millrace {
 
 inline constexpr std::size_t kMaxStateBytes = 1'000'000;
+// The most parts into which the workers of a group divide the keys. Further workers stand by.
+inline constexpr std::size_t kMaxKeyRanges = 256;
 
 // One key, during one call of the handler.
 class KeyContext {
@@ -60,12 +62,13 @@ private:
 };
 
 struct StateOptions {
-    // Holds the committed state of each key, for one group. Others may read it, but must not write to it. The worker
-    // creates it if necessary, with row names of `key_bytes` (32 .. 256). A longer key is stored under a hash.
+    // Holds the committed state of each key, for one group. Others can only read it. It is created if necessary, with
+    // row names of `key_bytes` (32 .. 256); a longer key is stored under a hash. Without a table, there are no states.
     TableName table{};
     std::vector<StreamName> outputs{};  // up to 64
-    // Returns the routing key with which the event was written. A topic needs none, because its events have their keys;
-    // a record without a key has the empty one.
+    // Returns any bytes, but always the same for one event. Events that were written with one routing key stay in
+    // order. By default it is the key of a topic's record, or the empty one if the record has none. A plain stream
+    // needs this.
     std::function<std::string(const Event&)> key{};
     // An error ends the worker, and the group repeats the events since its last commit.
     std::function<Result<void>(const Event&, KeyContext&)> handle{};
@@ -74,12 +77,13 @@ struct StateOptions {
     std::size_t memory_bytes = 64 * 1024 * 1024;
     // How often the worker commits. 10 ms .. 1 h.
     std::chrono::milliseconds commit_interval{1'000};
-    // These two are those of GroupReaderOptions.
+    // For descriptions and logs; random by default.
     std::string name{};
+    // If this process dies or loses the server, the others take over its keys within this time. 1 s .. 1 h.
     std::chrono::milliseconds takeover_timeout{10'000};
 };
 
-// A member of a reader group that runs the handler. Only one thread may use it at a time.
+// Runs the handler for the keys that its group has given it. Only one thread may use it at a time.
 class StateWorker : public AwaitableObject {
 public:
     // Without close(), the group repeats the events since the last commit.
@@ -89,9 +93,8 @@ public:
     // Waits up to `timeout` for events, and runs the handler on this thread: for at most 1,000 events, and only until
     // 10 ms have passed or interrupt() is called. It also waits for the table, and for a commit that is due. After a
     // failure that can pass, it repeats the uncommitted events.
-    // Errors: those of GroupReader::next() and of the handler; kInvalidArgument (a key does not belong to its event's
-    // segment), kTooLarge (a state), kFailedPrecondition (the group was reset, and the table was not). An error about
-    // an event ends with the command that skips it.
+    // Errors: those of GroupReader::next() and of the handler; kTooLarge (a state), kFailedPrecondition (the server was
+    // restored). An error about an event ends with the command that skips it.
     // Except for kTruncated, an error means that the worker has failed permanently.
     virtual Result<Outcome> process(std::chrono::milliseconds timeout) = 0;
     // Commits and leaves the group.

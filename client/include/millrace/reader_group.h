@@ -88,6 +88,16 @@ struct GroupDescription {
         std::int64_t unread_bytes = 0;  // bytes from `position` to the tail or `until`, including 8 per event
         bool deleted = false;           // the stream was deleted, and perhaps recreated: reset the group
     };
+    struct Range {
+        KeyRange keys;
+        std::string worker;             // empty if it has none
+        std::int64_t unread_bytes = 0;  // in the segments that it reads, including the events of other keys
+    };
+    struct Workers {
+        TableName table{};            // with empty names if they keep no states
+        std::vector<Range> ranges{};  // sorted by keys; empty until a worker of version 0.8 or later has joined
+        std::string refusal{};        // why they refuse to run until a reset; normally empty
+    };
 
     GroupConfig config;
     std::int64_t generation = 0;  // increases with every reset
@@ -97,6 +107,16 @@ struct GroupDescription {
     std::int64_t unread_bytes = 0;  // the total for all streams
     std::vector<std::string> pending_checkpoints;
     bool marked = false;  // only readers with a bookmark may join
+    // For a group of workers. Its stored position is the one that all key ranges have reached, and `readers` lists the
+    // workers that have a range.
+    std::optional<Workers> workers{};
+};
+
+struct WorkerReset {
+    // kClear replaces the table with an empty one. kKeep counts the events that are read again a second time.
+    enum class States : std::uint8_t { kKeep, kClear } states = States::kKeep;
+    // Each key range goes on where it is, and only the streams that are new to the group start at their `from`.
+    bool keeps_position = false;
 };
 
 // The keys of one segment. The events of a key are in one segment at a time, so a reader can keep its state by segment.
@@ -222,13 +242,18 @@ public:
     virtual Result<Checkpoint> last_checkpoint(const GroupName& group) = 0;
 
     // Replaces the configuration and restarts every stream at its `from`. C++ readers return kRejoined; Java readers
-    // throw ReinitializationRequiredException.
+    // throw ReinitializationRequiredException. kFailedPrecondition: the group's workers have a table.
     virtual Result<void> reset(const GroupName& group, const GroupConfig& config) = 0;
     // The next two calls take deleted streams out of the group, unless that would leave none.
     // Restarts at a checkpoint, which may come from any group that reads the same streams. kInvalidArgument otherwise.
     virtual Result<void> reset_to_checkpoint(const GroupName& group, const Checkpoint& checkpoint) = 0;
     // Restarts every stream at StreamManager::position_at(time).
     virtual Result<void> reset_to_time(const GroupName& group, std::chrono::system_clock::time_point time) = 0;
+    // Like reset(), and chooses what happens to the states of the group's workers. Running workers go on.
+    virtual Result<void> reset_workers(const GroupName& group, const GroupConfig& config, WorkerReset how) = 0;
+    // Removes one key's state, whether or not workers run. Returns false if it had none. The key's unread events, or a
+    // reset, can create it again. kFailedPrecondition: the group has no workers with a table.
+    virtual Result<bool> erase_key(const GroupName& group, const std::string& key) = 0;
 
     // Lets retention delete the events before `position`.
     // kFailedPrecondition: the subscription is not kManualRelease, or the group has already released more.
@@ -241,9 +266,9 @@ public:
     virtual Result<std::unique_ptr<GroupReader>> join_with_bookmark(const GroupName& group,
                                                                     GroupReaderOptions options = {}) = 0;
 
-    // Adds a worker with state for each key. The group must read one stream, and all its readers must join in this way.
-    // Errors: those of join_with_bookmark(), kFailedPrecondition (the table belongs to another group, or to this one
-    // before a reset).
+    // Adds a worker. The workers of a group divide the keys among themselves, and the group then admits no reader.
+    // kFailedPrecondition: it has readers or another table, the table belongs to another group, or a reset must first
+    // choose what happens to the states.
     virtual Result<std::unique_ptr<StateWorker>> join_with_state(const GroupName& group, StateOptions options) = 0;
 
     // The forms that do not wait.
