@@ -159,6 +159,12 @@ std::string serialized_config(const StreamConfig& config) {
     return message.SerializeAsString();
 }
 
+Result<StreamConfig> parse_config(const std::string& serialized) {
+    pb::StreamConfig message;
+    if (message.ParseFromString(serialized)) return config_of(message);
+    return Error{ErrorCode::kBadRequest, "the controller's configuration of a stream is malformed"};
+}
+
 ControllerClient::ControllerClient(Runtime runtime, std::unique_ptr<rpc::Channel> channel, Endpoint address,
                                    std::chrono::nanoseconds connect_timeout)
     : runtime_{runtime},

@@ -51,6 +51,7 @@ struct TopicState {
 
 // The protocol's StreamConfig, without the name of a stream.
 std::string serialized_config(const StreamConfig& config);
+Result<StreamConfig> parse_config(const std::string& serialized);
 
 class ControllerClient {
 public:

@@ -152,6 +152,18 @@ Result<void> configure_topic(StreamRecord& record, const TopicRequest& request) 
     return store::change_config(record, std::move(config), std::nullopt);
 }
 
+std::optional<records::Topic> listed_topic(const StreamName& name, const StreamRecord& record, bool with_streams) {
+    const bool is_stream = !record.has_topic() && record.state() != StreamRecord::CREATING && !record.has_remove();
+    if (!store::is_visible_topic(record) && !(with_streams && is_stream)) return std::nullopt;
+    records::Topic listed = is_stream ? records::Topic{} : to_topic(record);
+    if (!with_streams) return listed;
+    if (is_stream) listed.set_name(name.stream);
+    listed.set_sealed(record.state() == StreamRecord::SEALED);
+    listed.set_config(from_config(name, record.config()).SerializeAsString());
+    listed.set_segments(record.current().segments_size());
+    return listed;
+}
+
 }  // namespace
 
 Result<StreamName> stream_in(const TopicRequest& request) {
@@ -356,8 +368,8 @@ Task<Result<records::Topics>> Service::list_topics(records::TopicsRequest reques
         // One corrupt stream must not fail the whole listing.
         if (!stream && !stream.error().is(ErrorCode::kNotFound) && !stream.error().is(ErrorCode::kCorrupt))
             co_return stream.error();
-        if (stream && store::is_visible_topic(stream->record))
-            bytes += found[index].emplace(to_topic(stream->record)).ByteSizeLong();
+        if (stream) found[index] = listed_topic(name, stream->record, request.with_streams());
+        if (found[index]) bytes += found[index]->ByteSizeLong();
         co_return ok();
     };
     MR_CO_TRY_VOID(co_await for_each_at_once(runtime_.executor, page.names.size(), load, kTopicsAtOnce));
