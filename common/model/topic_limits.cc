@@ -2,7 +2,6 @@
 #include "common/model/topic_limits.h"
 
 #include <algorithm>
-#include <string>
 
 namespace millrace {
 
@@ -13,13 +12,6 @@ TopicLimits limits_in(const TopicSettings& settings) {
     };
     return {limit(kAgeSetting), limit(kPartitionSizeSetting), limit(kWholeSizeSetting), limit(kMaxAgeSetting),
             limit(kMaxSizeSetting)};
-}
-
-void share_to_topic_size(TopicSettings& settings, std::int64_t partitions) {
-    const std::optional<std::int64_t> share = limits_in(settings).partition_bytes;
-    if (!share) return;
-    settings[kWholeSizeSetting] = std::to_string(size_of_all(*share, partitions));
-    settings.erase(kPartitionSizeSetting);
 }
 
 std::int64_t size_of_all(std::int64_t partition_bytes, std::int64_t partitions) {

@@ -36,8 +36,6 @@ struct TopicLimits {
 // They apply only while cleanup.policy has `delete`.
 TopicLimits limits_in(const TopicSettings& settings);
 
-// Version 0.6 shows a size for the whole topic as a partition's share, in retention.bytes. This gives it its own name.
-void share_to_topic_size(TopicSettings& settings, std::int64_t partitions);
 // Saturates instead of overflowing.
 std::int64_t size_of_all(std::int64_t partition_bytes, std::int64_t partitions);
 

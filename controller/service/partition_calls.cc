@@ -262,10 +262,6 @@ Task<Result<StreamRecord>> Service::plan_truncation(StreamName name, store::Stor
         start = std::max(start, one.offset());
     }
     const auto take = [&](std::size_t at) -> Task<Result<void>> {
-        // A client of version 0.6 does not measure the tail.
-        if (request.cut().is_tail() && request.starts().empty()) {
-            MR_CO_TRY(starts[at], co_await cuts.ask(at, retention::Query::Kind::kStable));
-        }
         if (starts[at] == retention::kKeepAll) co_return ok();
         MR_CO_TRY(const std::int64_t end, co_await cuts.ask(at, retention::Query::Kind::kEnd));
         if (starts[at] > end) co_return no_such_position(topic, starts[at], static_cast<std::int32_t>(at));

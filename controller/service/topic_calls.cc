@@ -97,6 +97,9 @@ void adjust_limits(const StreamRecord& record, const TopicRequest& request, Topi
 
 // REQUIRES: the limits have the present form.
 Result<void> apply_changes(StreamRecord& record, const TopicRequest& request) {
+    // Such a source means another size by retention.bytes, so its copy could lose records at the finish.
+    if (is_from_mirror(record, request) && request.size_rule() != records::SIZE_OF_PARTITION)
+        return Error{ErrorCode::kInvalidArgument, "the mirror's source is older than Millrace 0.7. Upgrade it first"};
     TopicSettings settings = request.replace_settings() ? TopicSettings{} : store::settings_of(record.topic());
     records::TopicRecord& topic = *record.mutable_topic();
     const std::string before = topic.SerializeAsString();
@@ -124,12 +127,7 @@ Result<void> apply_changes(StreamRecord& record, const TopicRequest& request) {
     if (record.has_current() && to_partition_settings(settings, 0).compacts)
         MR_TRY_VOID(store::check_compactable(record));
     adjust_limits(record, request, settings);
-    // A source of version 0.6 counts such a size otherwise, so its copy must not lose what it has at the finish.
-    const bool has_share = is_from_mirror(record, request) && request.size_rule() != records::SIZE_OF_PARTITION;
-    if (has_share) share_to_topic_size(settings, request.partitions());
     store::change_settings(record, settings);
-    if (has_share && limits_in(settings).topic_bytes && !to_partition_settings(settings, 0).compacts)
-        store::set_carried_over(topic, kWholeSizeSetting, true);
     return ok();
 }
 

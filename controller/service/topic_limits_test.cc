@@ -214,14 +214,16 @@ TEST_F(Limits, OfACopyAreThoseOfItsSource) {
     records::TopicRequest mirrored = topic_request("t", {{kPartitionSizeSetting, "50"}}, 4);
     mirrored.set_copy_of("t");
     mirrored.set_size_rule(records::SIZE_OF_TOPIC);
+    EXPECT_THAT(cluster_.call(&service::Service::create_topic, mirrored).error().detail(), testing::HasSubstr("older"));
+    mirrored.set_size_rule(records::SIZE_OF_PARTITION);
     cluster_.ask(&service::Service::create_topic, mirrored);
-    EXPECT_EQ(settings(), (TopicSettings{{kWholeSizeSetting, "200"}}));
+    EXPECT_EQ(settings(), (TopicSettings{{kPartitionSizeSetting, "50"}}));
     EXPECT_THAT(change({{kPartitionSizeSetting, "-1"}}).error().detail(), testing::HasSubstr("is a mirror topic"));
     EXPECT_THAT(change({{kAgeSetting, "5"}}, true).error().detail(), testing::HasSubstr("is a mirror topic"));
-    mirrored.set_size_rule(records::SIZE_OF_PARTITION);
+    mirrored.mutable_settings(0)->set_value("40");
     mirrored.set_replace_settings(true);
     cluster_.ask(&service::Service::change_topic, mirrored);
-    EXPECT_EQ(settings(), (TopicSettings{{kPartitionSizeSetting, "50"}}));
+    EXPECT_EQ(settings(), (TopicSettings{{kPartitionSizeSetting, "40"}}));
 }
 
 class GivenQueues final : public retention::TopicFacts {

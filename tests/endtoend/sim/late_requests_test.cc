@@ -161,6 +161,9 @@ TEST_F(LateRequest, ATruncationAtTheTailKeepsNewerRecords) {
         request.mutable_cut()->add_segments(segment.value);
         request.mutable_cut()->add_positions(offset);
     }
+    records::Topic described;
+    ASSERT_TRUE(described.ParseFromString(call("/millrace.Cluster/describeTopic", request).value()));
+    request.add_starts()->set_offset(described.partitions(0).stable_offset());
     expect_no_effect([&] { (void)call("/millrace.Cluster/truncateTopic", request); }, [&] { write(topic); });
 }
 
