@@ -365,7 +365,8 @@ Task<Result<void>> ControllerClient::change_configuration(StreamName stream, Con
         put_config(config, request);
         request.set_expected_config(expected);
         updated = co_await change(stream, proto::kUpdateStreamMethod, std::move(request), judge);
-        if (updated || !updated.error().is(ErrorCode::kFailedPrecondition)) break;
+        if (updated || !updated.error().is(ErrorCode::kFailedPrecondition) || !updated.error().is(ErrorReason::kNone))
+            break;
     }
     co_return updated;
 }

@@ -118,6 +118,7 @@ public:
     Task<Result<std::string>> call(std::string method, std::string body);
 
     Controllers& controllers() { return controllers_; }
+    bool is_dry_run() const { return controllers_.mode().is_dry_run; }
     // For a request's create_id.
     std::uint64_t new_create_id() { return runtime_.random.next(); }
 

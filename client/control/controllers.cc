@@ -13,8 +13,9 @@
 #include "common/base/error_reasons.h"
 #include "common/base/transient.h"
 #include "proto/controller/controller.pb.h"
-#include "proto/controller/methods.h"
 #include "proto/controller/ticket.h"
+#include "proto/controller/typed_calls.h"
+#include "proto/records/overview.pb.h"
 
 namespace millrace::client {
 
@@ -118,17 +119,36 @@ Controllers::MemberPtr Controllers::first_except(const std::vector<MemberPtr>& t
 
 Task<Result<Controllers::Answer>> Controllers::call(std::string method, std::string body, CallTimeouts call_timeouts) {
     const proto::ControllerMethod* const row = proto::find_method(method);
-    if (row == nullptr || row->identity != proto::Identity::kTicket)
-        return repeat(std::move(method), std::move(body), call_timeouts);
-    return call_once({std::move(method), std::move(body)}, {std::string{proto::kTicketMethod}, ""}, call_timeouts);
+    const proto::Identity identity = row != nullptr ? row->identity : proto::Identity::kOwn;
+    if (identity == proto::Identity::kTicket)
+        return call_once({std::move(method), std::move(body)}, {proto::kTicketMethod.path(), ""}, call_timeouts);
+    if (identity == proto::Identity::kOwn && mode_->is_dry_run)
+        return try_out({std::move(method), std::move(body)}, call_timeouts);
+    return repeat(std::move(method), std::move(body), call_timeouts);
+}
+
+Task<Result<Controllers::Answer>> Controllers::try_out(Request change, CallTimeouts call_timeouts) {
+    const proto::ControllerMethod* const row = proto::find_method(change.method);
+    if (row == nullptr || !row->has_dry_run())
+        co_return Error{ErrorCode::kInternal, "the call " + change.method + " has no dry run"};
+    Result<Answer> answer = co_await repeat(row->dry_run_path(), std::move(change.body), call_timeouts);
+    if (answer) co_return Answer{std::move(answer->body), Fate::kNotApplied};
+    if (answer.error().is(ErrorCode::kUnsupported)) co_return proto::no_dry_runs("the server");
+    co_return std::move(answer).error().not_applied();
 }
 
 Task<Result<Controllers::Answer>> Controllers::call_once(Request change, Request for_ticket,
                                                          CallTimeouts call_timeouts) {
+    if (mode_->is_dry_run) co_return co_await try_out(std::move(change), call_timeouts);
     const std::string name = change.method.substr(change.method.rfind('/') + 1);
+    const bool creates = name.starts_with("create");
+    records::ChangeFields given;
+    if (for_ticket.method == proto::kTicketMethod)
+        given.set_ticket(creates ? mode_->ticket.load() : mode_->ticket.exchange(0));
     for (int tickets = 0; tickets < kTicketsMax; ++tickets) {
-        Result<Answer> ticket =
-            co_await repeat(for_ticket.method, for_ticket.body, {call_timeouts.tries, call_timeouts.reply});
+        Result<Answer> ticket = Answer{given.SerializeAsString(), Fate::kNotApplied};
+        if (given.ticket() == 0)
+            ticket = co_await repeat(for_ticket.method, for_ticket.body, {call_timeouts.tries, call_timeouts.reply});
         // Pravega and older servers know no tickets, and change objects by their names.
         if (!ticket && !ticket.error().is(ErrorCode::kUnsupported) && !ticket.error().is(ErrorCode::kInvalidArgument))
             co_return std::move(ticket).error().not_applied();
@@ -143,6 +163,11 @@ Task<Result<Controllers::Answer>> Controllers::call_once(Request change, Request
                                 "Look at the object before you repeat the change",
                             Fate::kUnknown};
         }
+        if (given.ticket() != 0 && !creates) {
+            co_return Error{ErrorCode::kFailedPrecondition, "another change has come before " + name}.because(
+                ErrorReason::kChangedSincePreview);
+        }
+        given.clear_ticket();
     }
     co_return Error{ErrorCode::kUnavailable, "other changes keep overtaking " + name + "; try again"};
 }
@@ -153,6 +178,7 @@ Task<Result<Controllers::Answer>> Controllers::repeat(std::string method, std::s
     if (!pass) co_return closing_error();
     const MonotonicTime end = runtime_.clock.now() + call_timeouts.tries;
     const Deadline reply_by{end + call_timeouts.reply};
+    const bool changes = call_timeouts.changes && !proto::is_dry_run(method);
     Backoff backoff = kRetryBackoff;
     Fate fate = Fate::kNotApplied;  // covers all attempts so far
     std::map<std::string, std::string> failures;
@@ -197,10 +223,9 @@ Task<Result<Controllers::Answer>> Controllers::repeat(std::string method, std::s
             for (const MemberPtr& other : members_) {
                 if (!other->probe_failure.empty()) failures.emplace(other->address.to_string(), other->probe_failure);
             }
-            if (unreachable) co_return none_reached(failures, call_timeouts.tries, fate, call_timeouts.changes);
+            if (unreachable) co_return none_reached(failures, call_timeouts.tries, fate, changes);
             if (overdue && error.is(ErrorCode::kTimedOut)) {
-                co_return none_reached(failures, call_timeouts.tries + call_timeouts.reply, fate,
-                                       call_timeouts.changes);
+                co_return none_reached(failures, call_timeouts.tries + call_timeouts.reply, fate, changes);
             }
             // A server reaches its own controller without a port.
             if (!address.ends_with(":0")) error = std::move(error).while_doing("controller " + address);

@@ -16,6 +16,7 @@
 #include <string>
 #include <vector>
 
+#include "client/control/change_mode.h"
 #include "common/rpc/rpc.h"
 #include "common/runtime/gate.h"
 #include "common/runtime/runtime.h"
@@ -54,6 +55,12 @@ public:
         std::string body;
     };
     Task<Result<Answer>> call_once(Request change, Request for_ticket, CallTimeouts call_timeouts);
+    // Sends the same bytes until a controller answers, whatever the mode is.
+    Task<Result<Answer>> repeat(std::string method, std::string body, CallTimeouts call_timeouts);
+
+    ChangeMode& mode() const { return *mode_; }
+    // REQUIRES: no call has begun.
+    void share_mode(std::shared_ptr<ChangeMode> mode) { mode_ = std::move(mode); }
 
     // Probes the current controller in the background, because its answers may be outdated: a controller that has lost
     // ZooKeeper still answers getURI from memory.
@@ -90,8 +97,7 @@ private:
     MemberPtr add(Endpoint address, std::unique_ptr<rpc::Channel> channel);
     // Returns the first member that is not in `tried`, starting at the current one; null if there is none.
     MemberPtr first_except(const std::vector<MemberPtr>& tried) const;
-    // Sends the same bytes until a controller answers.
-    Task<Result<Answer>> repeat(std::string method, std::string body, CallTimeouts call_timeouts);
+    Task<Result<Answer>> try_out(Request change, CallTimeouts call_timeouts);
     Task<Result<std::string>> attempt(MemberPtr member, std::string method, std::string body, Deadline reply_by,
                                       CallTimeouts call_timeouts);
     Task<Result<std::string>> send(MemberPtr member, std::string method, std::string body, Deadline deadline);
@@ -109,6 +115,7 @@ private:
     const std::chrono::nanoseconds slow_after_;
     std::vector<MemberPtr> members_;
     MemberPtr current_;
+    std::shared_ptr<ChangeMode> mode_ = std::make_shared<ChangeMode>();
     std::string answered_last_;
     MonotonicTime heard_at_ = MonotonicTime::min();
     bool discovering_ = false;

@@ -107,7 +107,7 @@ Task<Result<bool>> GroupAdmin::create(GroupName group, GroupConfig config) {
             [&](const State& state) { return state.config.generation == stored.generation ? notes : Updates{}; });
     };
     // Java readers expect the initial state to exist.
-    MR_CO_TRY_VOID(co_await with_replica(group, add_notes));
+    if (!client_.controller.is_dry_run()) MR_CO_TRY_VOID(co_await with_replica(group, add_notes));
     co_return stored.id == wanted.id;
 }
 
@@ -240,6 +240,7 @@ Task<Result<void>> GroupAdmin::reader_offline(GroupName group, std::string reade
 }
 
 Task<Result<void>> GroupAdmin::recover_readers(GroupName group, bool unmarks) {
+    if (client_.controller.is_dry_run()) co_return ok();
     MR_CO_TRY(const auto workers, co_await workers_of(group));
     if (workers && !unmarks) co_return ok();
     if (workers) co_return co_await workers->unmark();
@@ -365,8 +366,9 @@ Task<Result<bool>> GroupAdmin::erase_key(GroupName group, std::string key) {
 }
 
 Task<Result<void>> GroupAdmin::reset_readers(GroupName group, GroupConfig config) {
-    const auto recovered = recovered_.extract(group.to_string());
-    const std::uint64_t ticket = recovered.empty() ? 0 : recovered.mapped();
+    const bool is_dry_run = client_.controller.is_dry_run();
+    const std::uint64_t ticket = recovered_[group.to_string()];
+    if (!is_dry_run) recovered_.erase(group.to_string());
     const auto restart = [&](Replica& replica) -> Task<Result<void>> {
         MR_CO_TRY(Config next, co_await to_stored_config(client_, config));
         for (bool accepted = false; !accepted;) {
@@ -374,9 +376,11 @@ Task<Result<void>> GroupAdmin::reset_readers(GroupName group, GroupConfig config
             next.id = current.id;
             next.generation = current.generation;
             // If this process dies after the controller's update, the flag makes the readers finish the reset.
-            MR_CO_TRY_VOID(co_await replica.write([](const State&) { return Updates{SetResetting{true}}; }));
+            if (!is_dry_run)
+                MR_CO_TRY_VOID(co_await replica.write([](const State&) { return Updates{SetResetting{true}}; }));
             MR_CO_TRY(accepted, co_await update_config(client_.controller, group, next, ticket));
         }
+        if (is_dry_run) co_return ok();
         ++next.generation;
         auto first = co_await first_state(client_, next);
         if (!first) co_return std::move(first).error().with_unknown_fate();

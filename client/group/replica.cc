@@ -66,6 +66,8 @@ Task<Result<void>> Replica::refresh() {
 }
 
 Task<Result<bool>> Replica::try_write(Updates updates) {
+    if (client_.controller.is_dry_run())
+        co_return Error{ErrorCode::kInternal, "a dry run cannot write the state of a group"};
     std::vector<Bytes> parts;
     for (const Update& update : updates) parts.push_back(encode_update(update));
     // Once a snapshot is due, every C++ reader writes one in place of its updates. A large snapshot would otherwise

@@ -277,6 +277,7 @@ Task<Result<void>> StreamAdmin::scale(StreamName stream, std::vector<SegmentId> 
 
     MR_CO_TRY(const StreamEpoch epoch,
               co_await client_.controller.start_scale(stream, std::move(sealed), std::move(ranges)));
+    if (client_.controller.is_dry_run()) co_return ok();
     const Deadline deadline = Deadline::after(client_.runtime.clock, kScaleTime);
     for (Backoff backoff{kScalePollFirst, kScalePollLongest};;) {
         MR_CO_TRY(const bool done, co_await client_.controller.scale_done(stream, epoch));

@@ -118,7 +118,8 @@ audit::Entry audit_entry(const proto::ControllerMethod& row, const rpc::Request&
 
 Task<Result<std::string>> run_audited(const proto::ControllerMethod& row, const rpc::Handler& handler,
                                       rpc::Request request, std::string_view user) {
-    if (row.log == proto::Log::kNo || !audit::is_on() || only_validates(row, request.body))
+    if (row.log == proto::Log::kNo || !audit::is_on() || proto::is_dry_run(request.method) ||
+        only_validates(row, request.body))
         return handler(std::move(request));
     if (const Result<Subject> subject = subject_of(row, request.body); subject && subject->routine)
         return handler(std::move(request));

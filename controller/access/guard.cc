@@ -111,6 +111,7 @@ private:
 
     Task<Result<std::string>> handle_for(Caller& caller, const proto::ControllerMethod& row, rpc::Request request) {
         const std::string peer = request.peer;
+        const bool is_change = row.log == proto::Log::kYes && !proto::is_dry_run(request.method);
         const Result<Subject> subject = subject_of(row, request.body);
         if (!subject) co_return refused(caller, row, request, subject.error());
         const Result<std::string> token = co_await authorize(caller, row, *subject);
@@ -123,7 +124,7 @@ private:
                                              ? list_readable(handlers_, caller, row, std::move(request.body))
                                              : run(row, std::move(request), caller.identity().name());
         Result<std::string> reply = without_blame(co_await std::move(work));
-        if (row.log == proto::Log::kYes && !subject->routine) {
+        if (is_change && !subject->routine) {
             MR_LOG_INFO("user asked for a change", {"user", caller.identity().name()}, {"call", row.name},
                         {"object", described(*subject)}, {"outcome", outcome_of(row, reply)}, {"peer", peer});
         }
@@ -182,6 +183,8 @@ private:
     }
 
     Error refused(const Caller& caller, const proto::ControllerMethod& row, const rpc::Request& request, Error error) {
+        // Tools ask with a dry run what their user may do.
+        if (proto::is_dry_run(request.method)) return counted(std::move(error));
         MR_LOG_WARN("call refused", {"user", caller.identity().name()}, {"call", row.name}, {"reason", error},
                     {"peer", request.peer});
         if (audit::is_on() && error.is(ErrorCode::kPermissionDenied))

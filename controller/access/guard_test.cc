@@ -68,7 +68,9 @@ protected:
 };
 
 TEST_F(Matrix, TheControllerServesExactlyTheRows) {
-    EXPECT_EQ(port_->handlers.size(), guarded_rows().size() + 1);
+    const std::vector<ControllerMethod> rows = guarded_rows();
+    EXPECT_EQ(std::ssize(port_->handlers),
+              std::ssize(rows) + 1 + std::ranges::count_if(rows, &ControllerMethod::has_dry_run));
     expect("ok", proto::kGetControllerServerListMethod, "", "");
 }
 

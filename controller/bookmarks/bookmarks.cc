@@ -94,6 +94,10 @@ Task<Result<records::BookmarkReply>> Bookmarks::open(Request request) {
         MR_CO_TRY_VOID(co_await store_.confirm(key, bookmark));
         co_return allowed.error();
     }
+    if (request.dry_run()) {
+        MR_CO_TRY_VOID(co_await streams_.check_is_live(key.scope));
+        co_return Reply{};
+    }
     records::BookmarkRecord record;
     Reply reply;
     if (request.has_reader()) {
@@ -240,6 +244,7 @@ Task<Result<records::BookmarkReply>> Bookmarks::remove(Request request) {
     MR_CO_TRY(std::optional<StoredBookmark> bookmark, co_await store_.load(key));
     if (!bookmark || proto::is_after(bookmark->created.number(), request.ticket())) co_return no_bookmark(key);
     MR_CO_TRY_VOID(proto::is_repeat(bookmark->record.tickets(), request.ticket()));
+    if (request.dry_run()) co_return Reply{};
     MR_CO_TRY_VOID(co_await finish_and_remove(std::move(*bookmark)));
     MR_LOG_INFO("bookmark deleted", {"bookmark", key.to_string()});
     co_return Reply{};

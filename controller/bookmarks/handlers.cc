@@ -92,7 +92,8 @@ Result<store::BookmarkKey> check_request(records::BookmarkRequest& request, bool
 template <class Message>
 Task<Result<std::string>> Bookmarks::sweep_around(rpc::Handler handler, rpc::Request request) {
     Message message;
-    const bool sweeps = message.ParseFromString(request.body) && check_internal_name("scope", message.scope()).ok();
+    const bool sweeps = !proto::is_dry_run(request.method) && message.ParseFromString(request.body) &&
+                        check_internal_name("scope", message.scope()).ok();
     if constexpr (std::is_same_v<Message, service::pb::ScopeInfo>) {
         if (sweeps) (void)co_await sweep(message.scope(), "");
     }

@@ -36,7 +36,7 @@ void put_settings(records::ClusterSettings& record, const cluster::Settings& set
 }
 
 // kVersionMismatch: the view is behind. The settings keep the tickets of all changes, also of those to the map.
-Task<Result<void>> try_change(cluster::View& view, cluster::Change change, proto::Ticket ticket) {
+Task<Result<void>> try_change(cluster::View& view, cluster::Change change, proto::Ticket ticket, bool is_dry_run) {
     const std::shared_ptr<metadata::MetadataStore> session = view.session();
     std::size_t apache_bookies = 0;
     if (change.kind == cluster::Change::Kind::kSetLog) {
@@ -55,6 +55,7 @@ Task<Result<void>> try_change(cluster::View& view, cluster::Change change, proto
         co_return Error{ErrorCode::kVersionMismatch, "the settings have changed"};
 
     MR_CO_TRY(const cluster::ClusterState next, cluster::apply_change(view.state(), change, apache_bookies));
+    if (is_dry_run) co_return ok();
     std::vector<metadata::Operation> operations;
     if (next.map != view.state().map)
         operations.emplace_back(metadata::Set{std::string{cluster::kMapPath}, encode(next.map), next.map_version});
@@ -70,16 +71,16 @@ Task<Result<void>> try_change(cluster::View& view, cluster::Change change, proto
 }  // namespace
 
 Task<Result<std::string>> change_cluster(Clock& clock, cluster::View* view, cluster::Change change,
-                                         proto::Ticket ticket) {
+                                         proto::Ticket ticket, bool is_dry_run) {
     if (view == nullptr) co_return Error{ErrorCode::kInvalidArgument, "this is a standalone server, not a cluster"};
     const Deadline deadline = Deadline::after(clock, kChangeTime);
     for (;;) {
         MR_CO_TRY_VOID(co_await view->refresh(deadline));
-        const Result<void> changed = co_await try_change(*view, change, ticket);
+        const Result<void> changed = co_await try_change(*view, change, ticket, is_dry_run);
         if (changed) break;
         if (!changed.error().is(ErrorCode::kVersionMismatch)) co_return changed.error();
     }
-    if (change.kind != cluster::Change::Kind::kRollCall) {
+    if (change.kind != cluster::Change::Kind::kRollCall && !is_dry_run) {
         MR_LOG_INFO("an operator changed the cluster", {"change", cluster::describe(change)});
     }
     MR_CO_TRY_VOID(co_await view->refresh(deadline));

@@ -15,6 +15,6 @@ namespace millrace::controller {
 // The handler of proto::kChangeMethod. `view` is null in a standalone server, and outlives the call. Errors: those of
 // cluster::apply_change; kUnavailable while ZooKeeper is unreachable.
 Task<Result<std::string>> change_cluster(Clock& clock, cluster::View* view, cluster::Change change,
-                                         proto::Ticket ticket);
+                                         proto::Ticket ticket, bool is_dry_run);
 
 }  // namespace millrace::controller

@@ -520,7 +520,7 @@ private:
         if (reply.refusal() != 0) co_return reply;
         // If a repeat could delete or add a version again, its reply would name another one than the first did.
         if (is_repeat && !reply.versions().empty()) co_return proto::outdated_ticket(Fate::kUnknown);
-        if (is_repeat) co_return reply;
+        if (is_repeat || request_.dry_run()) co_return reply;
         std::vector<metadata::Operation> operations{
             metadata::Check{store::scope_path(request_.scope()).node, store::kLiveScope}};
         if (snapshot_->stat) {

@@ -134,6 +134,7 @@ public:
         for (const auto* call : {&proto::kReadSchemasMethod, &proto::kChangeSchemasMethod, &proto::kFindSchemasMethod})
             add(*call, [this, call](rpc::Request request) { return registry_.call(*call, std::move(request)); });
         add(proto::kShareUsageMethod, [this](rpc::Request call) { return share_usage(std::move(call.body)); });
+        proto::add_dry_runs(handlers);
         // Checked with security off too, so that every test finds a handler without a row.
         for (const auto& entry : handlers) MR_CHECK(proto::find_method(entry.first) != nullptr);
         // Calls can arrive from here on. They run on this executor too, so the address that discovery returns is set
@@ -242,8 +243,8 @@ private:
         co_return reply;
     }
 
-    Task<Result<records::NoFields>> resume_retention(records::ChangeFields) {
-        MR_CO_TRY_VOID(co_await hold_.release());
+    Task<Result<records::NoFields>> resume_retention(records::ChangeFields request) {
+        if (!request.dry_run()) MR_CO_TRY_VOID(co_await hold_.release());
         co_return records::NoFields{};
     }
 
@@ -262,9 +263,9 @@ private:
         const std::optional<cluster::Chore> chore = chore_of(asked);
         if (!chore || options_.chores == nullptr)
             co_return co_await change_cluster(runtime_.clock, options_.cluster.value_or(ClusterRole{}).view, asked,
-                                              request.ticket());
+                                              request.ticket(), request.dry_run());
         MR_CO_TRY(const bool is_repeat, proto::is_repeat(chore_tickets_, request.ticket()));
-        if (is_repeat) co_return co_await status();
+        if (is_repeat || request.dry_run()) co_return co_await status();
         proto::note_ticket(chore_tickets_, request.ticket());
         cluster::ByChore<std::uint64_t> requests = options_.chores->requests();
         ++requests[*chore];

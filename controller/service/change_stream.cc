@@ -25,6 +25,7 @@ Task<Result<bool>> Service::change_stream(StreamName name, Once once, Deadline d
         }
         MR_CO_TRY(Decision next, co_await decide(stream));
         const bool changes = next.record.has_value();
+        if (once.is_dry_run && (changes || next.is_in_force)) co_return false;
         if (next.is_in_force && once.ticket != 0 && !is_repeat) {
             next.record = stream->record;
             next.intent = Intent::kAsItIs;

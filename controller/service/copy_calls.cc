@@ -216,7 +216,9 @@ Task<Result<records::Copy>> Service::create_copy(CopyRequest request) {
 
     std::optional<Error> last;
     for (int attempt = 0; attempt < kStreamAttempts; ++attempt) {
-        const Result<void> created = co_await store_.create_copy(name, record, origin);
+        const Result<void> created =
+            co_await (request.dry_run() ? store_.check_is_free(name) : store_.create_copy(name, record, origin));
+        if (created && request.dry_run()) co_return records::Copy{};
         if (created)
             MR_LOG_INFO("mirror stream is being created", {"stream", name.to_string()}, {"source", request.source()});
         if (created || created.error().is(ErrorCode::kAlreadyExists)) {
@@ -259,7 +261,7 @@ Task<Result<records::Copy>> Service::change_copy(CopyRequest request) {
             co_return Error{ErrorCode::kNotFound, "the mirror stream '" + name.to_string() + "' was deleted"};
         if (busy(stream->record)) co_return Decision::wait();
         StreamRecord now = stream->record;
-        const bool reaches_head = has_reached_source_head(now);
+        const bool reaches_head = !request.dry_run() && has_reached_source_head(now);
         bool changes = reaches_head || (now.has_copy() && !has_change_of(now, request));
         if (reaches_head) {
             const auto shared = std::make_shared<const store::StoredStream>(*stream);
@@ -271,7 +273,7 @@ Task<Result<records::Copy>> Service::change_copy(CopyRequest request) {
             now.mutable_copy()->Clear();
         } else if (changes) {
             MR_CO_TRY(changes, decide_for_copy(name, *stream, request, now_ms(), now));
-            if (request.change() == CopyRequest::FINISH) {
+            if (request.change() == CopyRequest::FINISH && !request.dry_run()) {
                 MR_CO_TRY_VOID(co_await settle_copied_ages(segments_, name, now, deadline));
                 MR_CO_TRY_VOID(co_await end_followed_histories(store_, segments_, runtime_.clock, name, *stream, now));
             }

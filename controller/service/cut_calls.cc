@@ -73,10 +73,10 @@ Task<Result<pb::UpdateStreamStatus>> Service::truncate_stream(pb::StreamCut requ
     records::TopicRequest::Cut given;
     *given.mutable_segments() = wanted.segments();
     *given.mutable_positions() = wanted.offsets();
-    co_return co_await truncate_at(*name, request.ticket(), std::move(given));
+    co_return co_await truncate_at(*name, Once::of(request), std::move(given));
 }
 
-Task<Result<pb::UpdateStreamStatus>> Service::truncate_at(StreamName name, proto::Ticket ticket,
+Task<Result<pb::UpdateStreamStatus>> Service::truncate_at(StreamName name, Once once,
                                                           records::TopicRequest::Cut given) {
     pb::UpdateStreamStatus reply;
     const auto answer = [&reply](pb::UpdateStreamStatus::Status status) {
@@ -129,7 +129,7 @@ Task<Result<pb::UpdateStreamStatus>> Service::truncate_at(StreamName name, proto
         }
         co_return now.has_truncate() ? Decision::run(std::move(now)) : answer(pb::UpdateStreamStatus::SUCCESS);
     };
-    MR_CO_TRY(const bool changed, co_await change_stream(name, {ticket}, deadline, decide));
+    MR_CO_TRY(const bool changed, co_await change_stream(name, std::move(once), deadline, decide));
     if (changed) MR_LOG_INFO("stream truncated", {"stream", name.to_string()});
     co_return reply;
 }

@@ -62,9 +62,13 @@ struct Once {
     std::function<void(const StreamRecord&)> answer_repeat{};
     // `Decide` recognizes the call's earlier steps itself, so it also gets a repeat.
     bool resumes = false;
+    // The call ends where it would store a record. `Decide` must itself leave out any other effect.
+    bool is_dry_run = false;
 
-    static Once of(const auto& request) { return {request.ticket()}; }
-    static Once resuming(const auto& request) { return {.ticket = request.ticket(), .resumes = true}; }
+    static Once of(const auto& request) { return {.ticket = request.ticket(), .is_dry_run = request.dry_run()}; }
+    static Once resuming(const auto& request) {
+        return {.ticket = request.ticket(), .resumes = true, .is_dry_run = request.dry_run()};
+    }
 };
 
 bool has_change_of(const StreamRecord& record, const auto& request) {

@@ -190,7 +190,7 @@ Task<Result<records::Topic>> Service::partition_topic(records::TopicRequest requ
                                 " s, so nothing has changed. Pause their writer, and try again"};
         }
         MR_CO_TRY(StreamRecord now, co_await plan_partitions(name, *stream, request, deadline));
-        if (request.validate_only()) {
+        if (request.validate_only() || request.dry_run()) {
             reply = partitioned(name, record, std::move(now), topology_.containers());
             co_return Decision::done();
         }
@@ -315,7 +315,7 @@ Task<Result<records::Topic>> Service::truncate_topic(records::TopicRequest reque
         MR_CO_TRY_VOID(store::check_truncatable(stream->record));
         if (busy(stream->record)) co_return Decision::wait();
         if (request.has_cut() && !request.cut().is_tail()) {
-            MR_CO_TRY(const pb::UpdateStreamStatus done, co_await truncate_at(name, request.ticket(), request.cut()));
+            MR_CO_TRY(const pb::UpdateStreamStatus done, co_await truncate_at(name, Once::of(request), request.cut()));
             reply = to_topic(stream->record);
             if (done.status() == pb::UpdateStreamStatus::SUCCESS) co_return Decision::done();
             co_return Error{
@@ -339,8 +339,9 @@ Task<Result<records::Topic>> Service::truncate_topic(records::TopicRequest reque
     if (!stops_early) co_return reply;
     co_return Error{ErrorCode::kFailedPrecondition,
                     "an open transaction of topic '" + request.topic() +
-                        "' keeps the records behind its first one; all others are deleted. Repeat this once it has "
-                        "ended, or use Kafka's DeleteRecords"};
+                        "' keeps the records behind its first one; all others " +
+                        (request.dry_run() ? "would be" : "are") +
+                        " deleted. Repeat this once it has ended, or use Kafka's DeleteRecords"};
 }
 
 }  // namespace millrace::controller::service

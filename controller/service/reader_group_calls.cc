@@ -159,12 +159,18 @@ Task<Result<pb::CreateReaderGroupResponse>> Service::create_reader_group(pb::Rea
         // A state stream without a group belongs to the readers of an old client, and not to whoever adopts it.
         record.set_owner(state ? "" : request.owner());
         Result<void> made = ok();
-        if (state)
+        if (request.dry_run())
+            made = co_await store_.check_is_live(name.scope);
+        else if (state)
             made = co_await store_.adopt_reader_group(name, record, std::move(*state));
         else
             made = co_await store_.create_reader_group(name, record, new_state);
         if (!made && made.error().is(ErrorCode::kNotFound)) co_return no_scope();
         if (!made && !made.error().is(ErrorCode::kAlreadyExists) && !decide_again(made.error())) co_return made.error();
+        if (made && request.dry_run()) {
+            MR_CO_TRY(*reply.mutable_config(), from_group(name, record));
+            co_return reply;
+        }
         if (made)
             MR_LOG_INFO("reader group created", {"group", name.to_string()});
         else
@@ -233,6 +239,7 @@ Task<Result<pb::UpdateReaderGroupResponse>> Service::update_reader_group(pb::Rea
         // The caller keeps positions that a reader's bookmark may have passed since; see Bookmarks::announce().
         if (proto::is_after(group->changed.number(), request.ticket()))
             co_return proto::outdated_ticket(Fate::kNotApplied);
+        if (request.dry_run()) co_return answer(pb::UpdateReaderGroupResponse::SUCCESS, generation + 1);
         ReaderGroupRecord now = group->record;
         *now.mutable_config() = config;
         now.set_generation(generation + 1);
@@ -276,6 +283,7 @@ Task<Result<pb::DeleteReaderGroupStatus>> Service::delete_reader_group(pb::Reade
         if (!group || group->record.id() != *id || proto::is_after(group->created.number(), request.ticket())) {
             co_return answer(begun ? pb::DeleteReaderGroupStatus::SUCCESS : pb::DeleteReaderGroupStatus::RG_NOT_FOUND);
         }
+        if (request.dry_run()) co_return answer(pb::DeleteReaderGroupStatus::SUCCESS);
         if (!state) {
             // The state stream is already deleted, so remove only the group, unless both have just been created.
             const Result<store::StoredStream> later = co_await store_.load(state_name);

@@ -99,6 +99,7 @@ Task<Result<pb::ScaleResponse>> Service::scale(pb::ScaleRequest request) {
         if (plan.next.segments.size() > max_segments(name)) {
             co_return refused(pb::ScaleResponse::FAILURE, epoch, too_many(name, plan.next.segments.size()));
         }
+        if (request.dry_run()) co_return started(epoch, plan.created);
         StreamRecord now = record;
         store::begin_scale(now, plan);
         if (const Result<void> held = co_await engine_.hold_transactions(name, now); !held) {

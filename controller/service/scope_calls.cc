@@ -29,6 +29,11 @@ Task<Result<pb::CreateScopeStatus>> Service::create_scope(pb::ScopeInfo request)
         reply.set_status(pb::CreateScopeStatus::INVALID_SCOPE_NAME);
         co_return reply;
     }
+    if (request.dry_run()) {
+        MR_CO_TRY(const pb::ExistsResponse found, co_await check_scope_exists(request));
+        reply.set_status(found.exists() ? pb::CreateScopeStatus::SCOPE_EXISTS : pb::CreateScopeStatus::SUCCESS);
+        co_return reply;
+    }
     records::ScopeRecord record;
     record.set_created_ms(now_ms());
     record.set_nonce(runtime_.random.next());
@@ -54,10 +59,11 @@ Task<Result<pb::DeleteScopeStatus>> Service::delete_scope(pb::ScopeInfo request)
         co_return reply;
     }
     const proto::Ticket ticket = request.ticket();
-    const Result<void> deleted = co_await (remove_scope_ ? remove_scope_(request.scope(), ticket, workflow_deadline())
-                                                         : store_.delete_scope(request.scope(), ticket));
+    const Result<void> deleted = co_await (request.dry_run() ? store_.check_is_empty(request.scope())
+                                           : remove_scope_ ? remove_scope_(request.scope(), ticket, workflow_deadline())
+                                                           : store_.delete_scope(request.scope(), ticket));
     if (deleted) {
-        if (!remove_scope_) MR_LOG_INFO("scope deleted", {"scope", request.scope()});
+        if (!remove_scope_ && !request.dry_run()) MR_LOG_INFO("scope deleted", {"scope", request.scope()});
         reply.set_status(pb::DeleteScopeStatus::SUCCESS);
     } else if (deleted.error().is(ErrorCode::kNotFound)) {
         reply.set_status(pb::DeleteScopeStatus::SCOPE_NOT_FOUND);

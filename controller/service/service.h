@@ -124,8 +124,7 @@ private:
     // These two return the record with the intent. A truncation that would change nothing has none.
     Task<Result<records::StreamRecord>> plan_partitions(StreamName name, store::StoredStream stream,
                                                         const records::TopicRequest& request, Deadline deadline);
-    Task<Result<pb::UpdateStreamStatus>> truncate_at(StreamName name, proto::Ticket ticket,
-                                                     records::TopicRequest_Cut given);
+    Task<Result<pb::UpdateStreamStatus>> truncate_at(StreamName name, Once once, records::TopicRequest_Cut given);
     Task<Result<records::Topic>> describe_tail(StreamName name, store::StoredStream stream);
     Task<Result<records::StreamRecord>> plan_truncation(StreamName name, store::StoredStream stream,
                                                         const records::TopicRequest& request, Deadline deadline);

@@ -49,7 +49,9 @@ Task<Result<pb::CreateStreamStatus>> Service::create_stream(pb::StreamConfig req
 
     std::optional<Error> last;
     for (int attempt = 0; attempt < kStreamAttempts; ++attempt) {
-        const Result<void> created = co_await store_.create(name, record, segments);
+        const Result<void> created =
+            co_await (request.dry_run() ? store_.check_is_free(name) : store_.create(name, record, segments));
+        if (created && request.dry_run()) co_return answer(pb::CreateStreamStatus::SUCCESS);
         if (created) {
             MR_CO_TRY_VOID(co_await engine_.settled(name, deadline));
             MR_LOG_INFO("stream created", {"stream", name.to_string()}, {"segments", segments});
@@ -138,7 +140,7 @@ Task<Result<pb::UpdateStreamStatus>> Service::update_stream(pb::StreamConfig req
                 stream->current_epoch() < stream->last_epoch &&
                 std::int64_t{record.next_number()} + config.min_segments() <= stream::kMaxSegmentNumber;
             if (!has_room) co_return answer(pb::UpdateStreamStatus::FAILURE);
-            MR_CO_TRY_VOID(co_await engine_.hold_transactions(name, now));
+            if (!request.dry_run()) MR_CO_TRY_VOID(co_await engine_.hold_transactions(name, now));
         }
         now.set_state(StreamRecord::UPDATING);
         now.mutable_update()->set_new_policy(has_new_policy);

@@ -34,6 +34,12 @@ Task<Result<std::optional<StoredTable>>> TableService::find(pb::KeyValueTableInf
     co_return co_await lifecycle_.find({info.scope(), info.kvtname()}, deadline());
 }
 
+Task<Result<bool>> TableService::would_create(StreamName name) {
+    MR_CO_TRY(const auto existing, co_await lifecycle_.find(name, deadline()));
+    if (!existing) MR_CO_TRY_VOID(co_await streams_.check_is_live(name.scope));
+    co_return !existing;
+}
+
 Task<Result<pb::CreateKeyValueTableStatus>> TableService::create(pb::KeyValueTableConfig request) {
     using Reply = pb::CreateKeyValueTableStatus;
     if (!check_user_name("table", request.kvtname())) co_return with_status<Reply>(Reply::INVALID_TABLE_NAME);
@@ -45,8 +51,9 @@ Task<Result<pb::CreateKeyValueTableStatus>> TableService::create(pb::KeyValueTab
     config.set_rollover_bytes(request.rolloversizebytes());
     config.set_request(request.create_id());
     MR_CO_TRY_VOID(check_config(config));
-    const Result<bool> created =
-        co_await lifecycle_.create({request.scope(), request.kvtname()}, config, request.ticket(), deadline());
+    const StreamName name{request.scope(), request.kvtname()};
+    const Result<bool> created = co_await (
+        request.dry_run() ? would_create(name) : lifecycle_.create(name, config, request.ticket(), deadline()));
     if (created) co_return with_status<Reply>(*created ? Reply::SUCCESS : Reply::TABLE_EXISTS);
     if (created.error().is(ErrorCode::kNotFound)) co_return with_status<Reply>(Reply::SCOPE_NOT_FOUND);
     co_return created.error();
@@ -111,12 +118,12 @@ Task<Result<pb::DeleteKVTableStatus>> TableService::remove(pb::KeyValueTableInfo
         co_return with_status<Reply>(Reply::TABLE_NOT_FOUND);
     MR_CO_TRY(const bool is_owned, co_await store_.is_owned(*table));
     if (is_owned) co_return owned_table(table->name.to_string(), owner_of(*table));
-    MR_CO_TRY_VOID(co_await lifecycle_.remove(*table, deadline()));
+    if (!request.dry_run()) MR_CO_TRY_VOID(co_await lifecycle_.remove(*table, deadline()));
     co_return with_status<Reply>(Reply::SUCCESS);
 }
 
 Task<Result<pb::DeleteScopeStatus>> TableService::delete_scope_recursive(pb::ScopeInfo request) {
-    if (check_internal_name("scope", request.scope())) {
+    if (check_internal_name("scope", request.scope()) && !request.dry_run()) {
         MR_CO_TRY_VOID(co_await scopes_.remove(request.scope(), request.ticket(), deadline()));
     }
     co_return with_status<pb::DeleteScopeStatus>(pb::DeleteScopeStatus::SUCCESS);

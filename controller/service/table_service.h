@@ -16,6 +16,7 @@ public:
     TableService(Runtime runtime, metadata::MetadataStore& metadata, store::StreamStore& streams,
                  segments::Segments& segments, workflow::Engine& engine)
         : clock_{runtime.clock},
+          streams_{streams},
           store_{metadata, runtime.clock},
           lifecycle_{runtime, store_, segments},
           scopes_{runtime, metadata, streams, engine, store_, lifecycle_} {}
@@ -39,9 +40,12 @@ public:
 
 private:
     Deadline deadline() const;
+    // Answers as Lifecycle::create() would.
+    Task<Result<bool>> would_create(StreamName name);
     Task<Result<std::optional<StoredTable>>> find(pb::KeyValueTableInfo info);
 
     Clock& clock_;
+    store::StreamStore& streams_;
     TableStore store_;
     Lifecycle lifecycle_;
     ScopeDeletion scopes_;

@@ -249,12 +249,15 @@ records::Topic to_topic(const StreamRecord& record) {
 }
 
 Once once_for_topic(const TopicRequest& request, records::Topic& reply) {
-    return {request.ticket(), [&reply](const StreamRecord& record) { reply = to_topic(record); }};
+    Once once = Once::of(request);
+    once.answer_repeat = [&reply](const StreamRecord& record) { reply = to_topic(record); };
+    return once;
 }
 
 Task<Result<records::Topic>> Service::create_topic(TopicRequest request) {
     MR_CO_TRY(const StreamName name, stream_in(request));
     request.clear_by_stream();
+    if (request.dry_run()) request.set_validate_only(true);
     StreamRecord record = new_stream({}, request.ticket());
     records::TopicRecord& topic = *record.mutable_topic();
     topic.set_version(store::kTopicVersion);
@@ -288,7 +291,7 @@ Task<Result<records::Topic>> Service::create_topic(TopicRequest request) {
                             "another call deleted topic '" + request.topic() + "' at once"};
         }
         if (request.validate_only()) {
-            MR_CO_TRY_VOID(co_await store_.scope(name.scope));
+            MR_CO_TRY_VOID(co_await store_.check_is_live(name.scope));
             reply = to_topic(record);
             co_return Decision::done();
         }
@@ -438,7 +441,7 @@ Task<Result<records::Topic>> Service::delete_topic(TopicRequest request) {
         co_return Decision::run(std::move(now));
     };
     MR_CO_TRY_VOID(co_await change_stream(name, once_for_topic(request, reply), workflow_deadline(), decide));
-    MR_LOG_INFO("topic deleted", {"stream", name.to_string()});
+    if (!request.dry_run()) MR_LOG_INFO("topic deleted", {"stream", name.to_string()});
     co_return reply;
 }
 

@@ -171,6 +171,29 @@ Task<Result<records::ScopeRecord>> StreamStore::scope(std::string scope, bool* i
     co_return parsed<records::ScopeRecord>(path.node, node->value);
 }
 
+Task<Result<void>> StreamStore::check_is_live(std::string scope) {
+    bool is_marked = false;
+    MR_CO_TRY_VOID(co_await this->scope(scope, &is_marked));
+    co_return is_marked ? Error{ErrorCode::kNotFound, "scope '" + scope + "' is being deleted"} : ok();
+}
+
+Task<Result<void>> StreamStore::check_is_free(StreamName name) {
+    MR_CO_TRY_VOID(co_await check_is_live(name.scope));
+    MR_CO_TRY(const auto found, co_await metadata_.stat(stream_path(name).node, Freshness::kLatest));
+    co_return found ? Error{ErrorCode::kAlreadyExists, "stream '" + name.to_string() + "' exists already"} : ok();
+}
+
+Task<Result<void>> StreamStore::check_is_empty(std::string scope) {
+    const std::string path = scope_path(scope).node;
+    MR_CO_TRY(const std::vector<std::string> buckets, co_await metadata_.children(path, Freshness::kLatest));
+    for (const std::string& bucket : buckets) {
+        MR_CO_TRY(const auto stat, co_await metadata_.stat(path + "/" + bucket, Freshness::kLatest));
+        if (stat && stat->children > 0)
+            co_return Error{ErrorCode::kFailedPrecondition, "scope '" + scope + "' is not empty"};
+    }
+    co_return ok();
+}
+
 Task<Result<void>> StreamStore::delete_scope(std::string scope, std::uint64_t ticket, Operations then) {
     const BucketedPath path = scope_path(scope);
     for (;;) {
@@ -197,11 +220,7 @@ Task<Result<void>> StreamStore::delete_scope(std::string scope, std::uint64_t ti
         // The deletion of the last stream in a bucket removes that bucket.
         if (!removed && removed.error().is(ErrorCode::kNotFound)) continue;
         if (removed || !removed.error().is(ErrorCode::kFailedPrecondition)) co_return removed;
-        for (const std::string& bucket : *buckets) {
-            MR_CO_TRY(const auto stat, co_await metadata_.stat(path.node + "/" + bucket, Freshness::kLatest));
-            if (!stat || stat->children == 0) continue;
-            co_return Error{ErrorCode::kFailedPrecondition, "scope '" + scope + "' is not empty"};
-        }
+        MR_CO_TRY_VOID(co_await check_is_empty(scope));
         // A concurrent creation has added a bucket, but not its entry yet. Retry.
     }
 }

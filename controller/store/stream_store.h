@@ -106,6 +106,10 @@ public:
     Task<Result<void>> create_scope(std::string scope, records::ScopeRecord record, std::uint64_t ticket = 0);
     // `is_marked` learns whether the scope is being deleted. Errors: kNotFound.
     Task<Result<records::ScopeRecord>> scope(std::string scope, bool* is_marked = nullptr);
+    // These fail as any creation in the scope, create() and delete_scope() would, and store nothing.
+    Task<Result<void>> check_is_live(std::string scope);
+    Task<Result<void>> check_is_free(StreamName name);
+    Task<Result<void>> check_is_empty(std::string scope);
     // The operations `then` follow in the same transaction.
     // Errors: kNotFound, kFailedPrecondition (the scope is not empty).
     Task<Result<void>> delete_scope(std::string scope, std::uint64_t ticket = 0,

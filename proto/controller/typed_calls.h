@@ -9,6 +9,7 @@
 #include <type_traits>
 #include <utility>
 
+#include "common/base/error_reasons.h"
 #include "common/rpc/rpc.h"
 #include "proto/controller/methods.h"
 
@@ -33,6 +34,11 @@ Result<Request> parse_request(const Call<Request, Reply>& call, const rpc::Reque
         MR_CHECK(!call.has_dry_run());
     }
     return message;
+}
+
+inline Error no_dry_runs(const std::string& server) {
+    return Error{ErrorCode::kFailedPrecondition, server + " is too old to check a change beforehand"}.because(
+        ErrorReason::kNoDryRun);
 }
 
 inline Error malformed_reply(const ControllerMethod& call) {

@@ -3,6 +3,8 @@
 
 #include <utility>
 
+#include "proto/controller/typed_calls.h"
+
 namespace millrace::server::rest {
 
 class LocalCalls::AttachedServer final : public rpc::Server {
@@ -30,6 +32,7 @@ public:
     Task<Result<std::unique_ptr<rpc::Server>>> serve(Endpoint listen, std::map<std::string, rpc::Handler> handlers,
                                                      rpc::Handler otherwise) override {
         handlers.insert(calls_.added_.begin(), calls_.added_.end());
+        proto::add_dry_runs(handlers);
         MR_CO_TRY(auto server, co_await inner_->serve(std::move(listen), handlers, std::move(otherwise)));
         auto served = std::make_shared<Served>();
         served->handlers = std::move(handlers);

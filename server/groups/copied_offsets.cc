@@ -42,7 +42,7 @@ GroupAdmin::Answer GroupAdmin::copy_offsets(Request request) {
 
 Task<Result<records::KafkaGroups>> LocalGroups::store_copied(records::KafkaGroupsRequest request) {
     std::vector<std::string> kept;  // the topics in which the group runs here
-    Once once{request.ticket(), true};
+    Once once{request.ticket(), true, request.dry_run()};
     const auto step = [&](groups::Group& group, const groups::Context& context) {
         kept.clear();
         std::vector<groups::OffsetEdit> edits;

@@ -120,11 +120,12 @@ std::string why_no_groups(const ClusterMap& cluster, std::uint32_t container) {
 }  // namespace
 
 Error refuse_group_call(const Caller& caller, const std::string& resource, std::string why) {
-    audit::refused({.user = std::string{caller.name()},
-                    .peer = caller.credentials.peer,
-                    .action = "kafkaGroups",
-                    .object = caller.audited_object(resource)},
-                   why);
+    if (!caller.is_dry_run)
+        audit::refused({.user = std::string{caller.name()},
+                        .peer = caller.credentials.peer,
+                        .action = "kafkaGroups",
+                        .object = caller.audited_object(resource)},
+                       why);
     return {ErrorCode::kPermissionDenied, std::move(why)};
 }
 
@@ -148,7 +149,10 @@ Task<Result<std::string>> GroupAdmin::handle(rpc::Request call) {
         MR_CO_TRY_VOID(check_user_name("scope", request.scope()));
     if (!server::is_paged(request) && request.group().size() > groups::kGroupIdBytesMax)
         co_return Error{ErrorCode::kInvalidArgument, "a Kafka group's id has at most 1,024 bytes"};
+    if (request.dry_run() && !action.ticket)
+        co_return Error{ErrorCode::kInvalidArgument, "only a change of a group has a dry run"};
     caller.scope = request.scope();
+    caller.is_dry_run = request.dry_run();
     if ((action.sender == GroupAction::kNode || request.forwarded()) && caller.identity && !caller.identity->node)
         co_return refuse_group_call(caller, "", "only a node may forward a call");
     auto answer = co_await serve(caller, request);
@@ -185,11 +189,16 @@ GroupAdmin::Answer GroupAdmin::ask_node(std::int32_t node, Request request, std:
     if (node == shared_.options.cluster().self) co_return co_await local_.answer(std::move(request));
     request.set_forwarded(true);
     const bool is_quick = GroupAction::of(request).pace == GroupAction::kQuick;
+    // An older node would skip the field, and make the change.
+    const std::string path =
+        request.dry_run() ? proto::kKafkaGroupsMethod.dry_run_path() : proto::kKafkaGroupsMethod.path();
     const Result<std::string> bytes = co_await local_.nodes().call(
-        node, proto::kKafkaGroupsMethod, request.SerializeAsString(),
+        node, path, request.SerializeAsString(),
         Deadline::after(shared_.main.clock, is_quick ? kNodeReadLimit : kNodeWorkLimit), container);
     if (bytes) co_return proto::parse_reply(proto::kKafkaGroupsMethod, bytes);
     const Error& error = bytes.error();
+    if (request.dry_run() && error.is(ErrorCode::kUnsupported))
+        co_return proto::no_dry_runs("node " + std::to_string(node));
     if (error.is(ErrorCode::kNotFound) || error.is(ErrorCode::kAlreadyExists) ||
         error.is(ErrorCode::kFailedPrecondition) || proto::fate_of_ticket(error))
         co_return error;
@@ -277,10 +286,11 @@ GroupAdmin::Answer GroupAdmin::abort_transaction(const Caller& caller, Request r
     if ((is_ruled || !caller.may(Permission::kReadUpdate, scope)) && !caller.may(Permission::kReadUpdate, id)) {
         const std::string why =
             "user '" + entry.user + "' needs READ_UPDATE on " + (is_ruled ? "" : scope + " or on ") + id;
-        audit::refused(entry, why);
+        if (!caller.is_dry_run) audit::refused(entry, why);
         co_return Error{ErrorCode::kPermissionDenied, why};
     }
     if (request.action() == Request::TRANSACTION_TICKET) co_return co_await issue_ticket(caller, std::move(request));
+    if (request.dry_run()) co_return co_await ask_owner(std::move(request));
     co_return co_await audit::change(entry, ask_owner(std::move(request)));
 }
 
@@ -322,6 +332,7 @@ Task<Result<void>> GroupAdmin::locate(Request& request, const Request& asked) {
     if (request.to() == Request::TIME) {
         Request search = request;
         search.set_action(Request::FIND_TIME);
+        search.clear_dry_run();
         search.set_time_ms(std::max<std::int64_t>(request.time_ms(), 0));
         timed = co_await ask_all(std::move(search));
     }
@@ -381,6 +392,7 @@ GroupAdmin::Answer GroupAdmin::serve_group(const Caller& caller, Request request
 
 GroupAdmin::Answer GroupAdmin::look_up(const Caller& caller, Request request, Request::Action by, bool may_create) {
     request.set_action(by);
+    request.clear_dry_run();
     request.clear_topics();
     Result<records::KafkaGroups> found = co_await ask_owner(request);
     if (!found && may_create && found.error().is(ErrorCode::kNotFound)) co_return records::KafkaGroups{};
@@ -468,6 +480,7 @@ GroupAdmin::Answer GroupAdmin::retry(const Caller& caller, Request request) {
     const records::KafkaGroup& group = group_in(found);
     MR_CO_TRY_VOID(check_owner(caller, owner_name(caller), request, group));
     if (group.nonce() == 0) co_return Error{ErrorCode::kFailedPrecondition, "only a share group has dead records"};
+    if (request.dry_run()) co_return records::KafkaGroups{};
     co_return co_await audit::change(entry_for(caller, request, ""),
                                      retry_dead_records(request, names_of(group.topics())));
 }
@@ -486,9 +499,13 @@ GroupAdmin::Answer GroupAdmin::change(const Caller& caller, Request request, con
     // The coordinator refuses a group with members, whose work must not pause for that.
     const bool may_end = action == Request::REMOVE_TOPICS || group.member_count() == 0;
     const bool suspends = !ended.empty() && may_end && group.nonce() != 0 && !request.force();
-    if (suspends) MR_CO_TRY_VOID(co_await suspend_queues(request.scope(), request.group(), std::move(ended)));
     // A group that an operator prepares has no owner, so that its first consumer may commit without being a member.
     request.set_owner(may_manage(caller, {request.scope(), request.group()}, "", {}) ? "" : owner_name(caller));
+    if (request.dry_run()) {
+        if (suspends) MR_CO_TRY_VOID(co_await check_unlocked(group, std::move(ended)));
+        co_return co_await ask_owner(std::move(request));
+    }
+    if (suspends) MR_CO_TRY_VOID(co_await suspend_queues(request.scope(), request.group(), std::move(ended)));
     Answer work = changes ? audit::change(entry_for(caller, request, std::move(detail)), change_at_owner(request))
                           : ask_owner(request);
     Result<records::KafkaGroups> answer = co_await std::move(work);

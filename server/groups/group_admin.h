@@ -66,6 +66,8 @@ private:
                   std::set<std::string> ended);
     // Gives the request its topics and their new offsets, and returns the detail for the audit log.
     Task<Result<std::string>> find_places(const Caller& caller, Request& request, const records::KafkaGroup& group);
+    // Fails as suspend_queues() would, and stops no queue.
+    Task<Result<void>> check_unlocked(records::KafkaGroup group, std::set<std::string> topics);
     Answer retry_dead_records(Request request, std::set<std::string> topics);
     Answer list(const Caller& caller, Request request);
     Answer issue_ticket(const Caller& caller, Request request);

@@ -230,6 +230,11 @@ Task<Result<void>> LocalGroups::run(groups::GroupKey key, RequestKind kind,
     std::optional<Error> outdated;
     const auto ask = [&](groups::Coordinator& one) {
         return one.run(key, true, [&](groups::Group& group, const groups::Context& context) {
+            if (once != nullptr && once->is_dry_run) {
+                groups::Group copy = group;
+                code = step(copy, context);
+                return;
+            }
             const bool has_ticket = once != nullptr && once->ticket != 0;
             const State state = has_ticket ? one.change_tickets().state_of(once->ticket, key) : State::kValid;
             // Otherwise the commits of a running group would outdate every ticket, and hide the step's own refusal.
@@ -434,7 +439,8 @@ Task<Result<records::KafkaGroups>> LocalGroups::answer(GroupsRequest request) {
         case GroupsRequest::SUBSCRIBERS:
             co_return co_await find_subscribers(std::move(request));
         case GroupsRequest::ABORT_TRANSACTION:
-            co_return co_await abort_transaction({request.scope(), request.group(), true}, request.ticket());
+            co_return co_await abort_transaction({request.scope(), request.group(), true},
+                                                 {request.ticket(), false, request.dry_run()});
         case GroupsRequest::TRANSACTION_TICKET:
             co_return co_await issue_transaction_ticket({request.scope(), request.group(), true});
         case GroupsRequest::TICKET:
@@ -464,7 +470,7 @@ Task<Result<records::KafkaGroups>> LocalGroups::answer(GroupsRequest request) {
 
 // The caller then asks the queues, so the coordinator never learns the outcome of the retry.
 Task<Result<records::KafkaGroups>> LocalGroups::spend_ticket(GroupsRequest request) {
-    Once once{request.ticket(), true};
+    Once once{request.ticket(), true, request.dry_run()};
     const auto spend = [](groups::Group&, const groups::Context&) { return Code::kNone; };
     MR_CO_TRY_VOID(co_await run({request.scope(), request.group()}, RequestKind::kOther, spend, &once));
     if (once.is_repeat) co_return proto::outdated_ticket(Fate::kUnknown);
@@ -472,7 +478,7 @@ Task<Result<records::KafkaGroups>> LocalGroups::spend_ticket(GroupsRequest reque
 }
 
 Task<Result<records::KafkaGroups>> LocalGroups::remove(GroupsRequest request) {
-    Once once{request.ticket()};
+    Once once{request.ticket(), false, request.dry_run()};
     const auto step = [&once](groups::Group& group, const groups::Context&) {
         return once.is_repeat ? Code::kNone : group.remove();
     };
@@ -495,7 +501,7 @@ Task<Result<records::KafkaGroups>> LocalGroups::find_terms(groups::GroupKey key)
 Task<Result<records::KafkaGroups>> LocalGroups::change_and_describe(GroupsRequest request) {
     for (const auto& topic : request.topics()) MR_CO_TRY_VOID(check_topic_name(topic.name()));
     const groups::GroupKey key{request.scope(), request.group()};
-    Once once{request.ticket(), request.action() == GroupsRequest::CONFIGURE};
+    Once once{request.ticket(), request.action() == GroupsRequest::CONFIGURE, request.dry_run()};
     records::KafkaGroups reply;
     const bool changes = request.action() != GroupsRequest::DESCRIBE;
     const bool only_configures = request.action() == GroupsRequest::CONFIGURE;

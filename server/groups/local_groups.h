@@ -60,6 +60,7 @@ private:
     struct Once {
         std::uint64_t ticket = 0;     // a step that refuses the change clears it
         bool allows_members = false;  // the change is also meant for a running group
+        bool is_dry_run = false;      // the step gets a copy of the group
         bool is_repeat = false;       // tells the step that the change has taken effect already
     };
 
@@ -92,7 +93,7 @@ private:
     Task<void> expire_offsets_for_room();
 
     Task<records::KafkaGroups> list_transactions(std::string scope);
-    Task<Result<records::KafkaGroups>> abort_transaction(groups::GroupKey key, std::uint64_t ticket);
+    Task<Result<records::KafkaGroups>> abort_transaction(groups::GroupKey key, Once once);
     Task<Result<records::KafkaGroups>> issue_transaction_ticket(groups::GroupKey key);
     Task<records::KafkaGroups> find_unended();
     Task<void> count_transactions();

@@ -105,13 +105,17 @@ Task<Result<records::KafkaGroups>> LocalGroups::issue_transaction_ticket(groups:
     co_return reply;
 }
 
-Task<Result<records::KafkaGroups>> LocalGroups::abort_transaction(groups::GroupKey key, std::uint64_t ticket) {
+Task<Result<records::KafkaGroups>> LocalGroups::abort_transaction(groups::GroupKey key, Once once) {
     const Loop& any = *shared_.loops.front();
     groups::Attempt attempt;
     bool has_begun = false;
     const auto step = [&](groups::TransactionalId& id, const groups::Context& context) {
+        if (once.is_dry_run) {
+            const Code code = groups::TransactionalId{id}.abort(attempt = {}, context);
+            return code == Code::kConcurrentTransactions ? Code::kNone : code;
+        }
         // The producer has begun another transaction than the one that the caller saw.
-        if (ticket != 0 && id.exists() && ticket != transaction_ticket(id.head()))
+        if (once.ticket != 0 && id.exists() && once.ticket != transaction_ticket(id.head()))
             return has_begun ? Code::kNone : Code::kInvalidTxnState;
         has_begun = true;
         return id.abort(attempt, context);

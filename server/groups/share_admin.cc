@@ -18,6 +18,13 @@ bool allows_named_topics(const Shared& shared) {
     return allows(shared.loops.front()->shard.commons().options.level(), kNamedTopics);
 }
 
+Error workers_hold(std::uint64_t locks) {
+    return Error{ErrorCode::kFailedPrecondition,
+                 "workers hold " + counted(locks, "record") +
+                     " of the share group. Stop them, and wait until their locks have ended, or force the change"}
+        .because(ErrorReason::kRecordsLocked);
+}
+
 Error named_topics_need_upgrade() {
     return {ErrorCode::kFailedPrecondition,
             "a queue can refuse or lose a topic from feature level 7 on. Run 'millrace cluster finish-upgrade'"};
@@ -165,10 +172,19 @@ Task<Result<void>> GroupAdmin::suspend_queues(std::string scope, std::string gro
         co_return Error{ErrorCode::kUnavailable,
                         "workers may hold records, because " + all.troubles(0) + ". Try again, or force the change"}
             .because(ErrorReason::kRecordsLocked);
-    co_return Error{ErrorCode::kFailedPrecondition,
-                    "workers hold " + counted(locks, "record") +
-                        " of the share group. Stop them, and wait until their locks have ended, or force the change"}
-        .because(ErrorReason::kRecordsLocked);
+    co_return workers_hold(locks);
+}
+
+Task<Result<void>> GroupAdmin::check_unlocked(records::KafkaGroup group, std::set<std::string> topics) {
+    records::KafkaGroups described;
+    *described.add_groups() = std::move(group);
+    co_await local_.queues().add_statuses(described, true);
+    std::uint64_t locks = 0;
+    for (const auto& topic : described.groups(0).topics()) {
+        if (!topics.contains(topic.name())) continue;
+        for (const auto& one : topic.partitions()) locks += static_cast<std::uint64_t>(one.queue().locked());
+    }
+    co_return locks == 0 ? ok() : workers_hold(locks);
 }
 
 GroupAdmin::Answer GroupAdmin::retry_dead_records(Request request, std::set<std::string> topics) {

@@ -31,6 +31,7 @@ struct Caller {
     std::string scope;  // of all its topics and groups
     auth::Credentials credentials;
     std::optional<auth::Identity> identity{};  // empty if security is off
+    bool is_dry_run = false;                   // keeps its refusals out of the audit log
 };
 
 }  // namespace millrace::kafka::topic_service
