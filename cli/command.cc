@@ -8,6 +8,7 @@
 #include "cli/client_login.h"
 #include "cli/help_format.h"
 #include "cli/settings_options.h"
+#include "client/core_of.h"
 #include "common/base/error_reasons.h"
 #include "common/base/text.h"
 #include "common/model/segment_words.h"
@@ -134,7 +135,11 @@ void remark(const CommandLine& line, const std::string& sentence) {
     std::cerr << "millrace " + line.command + ": " + worded(line, sentence) + "\n" << std::flush;
 }
 
-Result<std::unique_ptr<Client>> connect(const CommandLine& line) { return Client::create(line.client.options); }
+Result<std::unique_ptr<Client>> connect(const CommandLine& line) {
+    MR_TRY(auto created, Client::create(line.client.options));
+    client::core_of(*created).controller.controllers().share_mode(line.change_mode);
+    return created;
+}
 
 Result<StreamName> parse_stream_name(const CommandLine& line, const std::string& text) {
     Result<StreamName> name = StreamName::parse(text);

@@ -11,10 +11,12 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
 #include "cli/client_settings.h"
+#include "client/control/change_mode.h"
 #include "common/base/result.h"
 #include "common/model/segment_name.h"
 #include "millrace/client.h"
@@ -41,6 +43,8 @@ struct CommandLine {
     config::SettingsSet* settings = &client;
     bool settings_may_be_missing = false;  // tolerate missing required settings
     std::string settings_hint;             // a line that follows an error in the settings
+    // All clients of the command share it, so that a dry run covers them all.
+    std::shared_ptr<client::ChangeMode> change_mode = std::make_shared<client::ChangeMode>();
 
     bool json() const { return client.output->word == "json"; }
 };
@@ -68,14 +72,17 @@ void remark(const CommandLine& line, const std::string& sentence);
 Result<std::unique_ptr<Client>> connect(const CommandLine& line);
 // Parses SCOPE/STREAM. Also accepts the exact name of a topic, and asks the server if that has a '_'.
 Result<StreamName> parse_stream_name(const CommandLine& line, const std::string& text);
-// Parses a stream's name, connects, and calls `act` with a manager. Most stream commands use this.
+// Parses a stream's name, connects, and calls `act` with the client or its manager. Most stream commands use this.
 template <class Act>
 int with_stream(const CommandLine& line, const std::string& text, Act act) {
     const auto name = parse_stream_name(line, text);
     if (!name) return fail_usage(line, name.error());
     auto client = connect(line);
     if (!client) return fail_usage(line, client.error());
-    return act(*name, (*client)->streams());
+    if constexpr (std::is_invocable_v<Act, const StreamName&, Client&>)
+        return act(*name, **client);
+    else
+        return act(*name, (*client)->streams());
 }
 
 // Prints the text and a newline to stdout. On failure, reports to stderr and returns false.

@@ -19,6 +19,7 @@ Result<void> with_controllers(const CommandLine& line,
         }
         client::ControllerClient controllers{runtime.bundle(), (*connector)->rpc(), (*connector)->controllers(),
                                              *line.client.timeout};
+        controllers.controllers().share_mode(line.change_mode);
         co_await work(runtime.bundle(), controllers);
         co_await controllers.close();
         co_return kDone;

@@ -7,17 +7,19 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/apply/export.h"
+#include "cli/commands/confirmation.h"
 #include "cli/commands/group_positions.h"
 #include "cli/commands/kafka_group.h"
-#include "cli/commands/previews.h"
 #include "cli/commands/stream_topic.h"
 #include "cli/input/table_text.h"
 #include "cli/render/kafka_group_description.h"
 #include "client/core_of.h"
 #include "client/group/skips.h"
+#include "common/base/error_reasons.h"
 #include "common/base/text.h"
 #include "segmentstore/groups/group_settings.h"
 #include "server/frontend/group_notes.h"
+#include "server/frontend/previews.h"
 
 namespace millrace::cli {
 namespace {
@@ -79,6 +81,14 @@ struct Planner {
     ApplyPlan plan{};
     std::map<StreamName, StreamSetup> streams_of_file{};
 
+    static std::string group_with_lag(Client& asked, const GroupName& group, const StreamName* stream = nullptr) {
+        const auto word = [&](client::ClientCore& core) -> Task<Result<std::string>> {
+            co_return co_await server::group_with_lag(core, group, stream);
+        };
+        const Result<std::string> text = client::call_core<std::string>(asked, word);
+        return text ? *text : "group " + group.to_string();
+    }
+
     void add_losses(const Preview& preview) {
         if (!preview.has_loss) return;
         plan.losses.has_loss = true;
@@ -98,9 +108,7 @@ struct Planner {
         const bool is_topic = !wanted.topic.empty();
         const std::string name =
             is_topic ? "topic " + wanted.name.scope + "/" + wanted.topic : "stream " + wanted.name.to_string();
-        const auto make = [&line = line, &client = client, &wanted] {
-            return make_stream(line, client.streams(), wanted);
-        };
+        const auto make = [&client = client, &wanted] { return make_stream(client.streams(), wanted); };
         MR_TRY(const auto found, if_present(client.streams().describe(wanted.name)));
         const auto add = [&](const std::string& change) {
             remark_on_settings(line, name, setting_notes(wanted.settings));
@@ -129,8 +137,12 @@ struct Planner {
             MR_TRY_VOID(check_growth(now, wanted, *found->topic));
             add_losses({{"gives " + name + " " + std::to_string(wanted.partitions) + " partitions for good"}});
         }
-        MR_TRY(const Preview preview, preview_retention(line, client, wanted.name, wanted.config.retention,
-                                                        setting_changes(now.settings, wanted.settings)));
+        MR_TRY(const Preview preview, preview_change(client, [&](Review& review) -> Result<void> {
+                   const TopicSettingChanges changes = setting_changes(now.settings, wanted.settings);
+                   MR_TRY_VOID(
+                       await(review, server::review_limits(review, wanted.name, wanted.config.retention, changes)));
+                   return changes.empty() ? ok() : client.streams().change_topic_settings(wanted.name, changes);
+               }));
         add_losses(preview);
         return add("update " + name + ": " + changed);
     }
@@ -149,7 +161,7 @@ struct Planner {
     }
 
     // It looks at the stream again, because that may have scaled while the user read the plan.
-    static Result<void> make_stream(const CommandLine& line, StreamManager& streams, const StreamSetup& wanted) {
+    static Result<void> make_stream(StreamManager& streams, const StreamSetup& wanted) {
         const StreamName& name = wanted.name;
         const bool is_topic = !wanted.topic.empty();
         MR_TRY(std::optional<StreamDescription> now, if_present(streams.describe(name)));
@@ -165,7 +177,7 @@ struct Planner {
             const TopicSettingChanges changes = setting_changes(setup_of(name, *now).settings, wanted.settings);
             if (!changes.empty()) MR_TRY_VOID(streams.change_topic_settings(name, changes));
             if (now->topic && wanted.partitions > std::ssize(now->topic->partitions))
-                MR_TRY_VOID(set_partitions(line, name, streams, {wanted.partitions, {}, {}}));
+                MR_TRY_VOID(streams.set_partitions(name, wanted.partitions));
         }
         MR_TRY(now, streams.describe(name));
         return streams.change_configuration(name, [&](StreamConfig& config) -> Result<void> {
@@ -322,16 +334,18 @@ struct Planner {
             for (const Request& one : {reset, removal}) {
                 if (!one.topics().empty()) requests.push_back(one);
             }
-            for (const auto& topic : removal.topics()) {
-                if (!names_topic(now, topic.name())) continue;
-                MR_TRY(const std::string loss, topic_removal(now, topic.name(), false));
-                add_losses({{loss}});
+            if (!removal.topics().empty()) {
+                MR_TRY(const Preview preview, preview_change(client, [&](Review& review) -> Result<void> {
+                           const auto reply = await(review, server::change_kafka_group(review, removal));
+                           return reply || reply.error().is(ErrorReason::kLastTopic) ? ok() : reply.error();
+                       }));
+                add_losses(preview);
             }
             if (now.settings().contains(kafka::groups::kDeadLettersSetting) &&
                 !all.contains(kafka::groups::kDeadLettersSetting))
                 add_losses({{"stops the dead letters of " + name}});
             if (subscribes(now.settings()) && !subscribes(wanted.creation.settings()))
-                add_losses({{"ends the wait of retention for " + kafka_group_with_lag(now)}});
+                add_losses({{"ends the wait of retention for " + server::kafka_group_with_lag(now)}});
             MR_TRY_VOID(check_group_settings(line, change));
         }
         remark_on_settings(line, name, server::group_setting_notes(wanted.creation.settings(), "share"));

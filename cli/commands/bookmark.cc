@@ -5,12 +5,13 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/commands.h"
-#include "cli/commands/previews.h"
+#include "cli/commands/confirmation.h"
 #include "cli/render/text_table.h"
 #include "cli/transfer/stream_read.h"
 #include "common/base/text.h"
 #include "server/frontend/bookmark_json.h"
 #include "server/frontend/json_text.h"
+#include "server/frontend/previews.h"
 #include "server/os/wall_time.h"
 
 namespace millrace::cli {
@@ -51,8 +52,8 @@ int print_bookmarks(const CommandLine& line, const std::optional<std::string>& s
                                                                                                            : kFailed;
 }
 
-int print_bookmark(const CommandLine& line, const BookmarkName& name, BookmarkManager& bookmarks) {
-    const auto bookmark = bookmarks.describe(name);
+int print_bookmark(const CommandLine& line, const BookmarkName& name, Client& client) {
+    const auto bookmark = client.bookmarks().describe(name);
     if (!bookmark) return fail(line, bookmark.error());
     std::vector<std::vector<std::string>> rows{{"UNREAD", "POSITION"}};
     for (const auto& [position, unread] : bookmark->streams)
@@ -64,15 +65,17 @@ int print_bookmark(const CommandLine& line, const BookmarkName& name, BookmarkMa
     return print_line(line, text) ? kDone : kFailed;
 }
 
-int remove_bookmark(const CommandLine& line, const BookmarkName& name, BookmarkManager& bookmarks) {
-    if (const auto removed = bookmarks.remove(name); !removed) return fail(line, removed.error());
+int remove_bookmark(const CommandLine& line, const BookmarkName& name, Client& client,
+                    const Confirmation& confirmation) {
+    const auto remove = [&](Review& review) { return await(review, server::delete_bookmark(review, name)); };
+    if (const auto code = confirm_change(line, client, confirmation, remove)) return *code;
     return report_done(
         line, line.json() ? server::json_text({{"scope", name.scope}, {"bookmark", name.bookmark}, {"deleted", true}})
                           : "bookmark " + name.to_string() + " deleted");
 }
 
-int unmark_bookmark(const CommandLine& line, const BookmarkName& name, BookmarkManager& bookmarks) {
-    if (const auto cleared = bookmarks.unmark(name); !cleared) return fail(line, cleared.error());
+int unmark_bookmark(const CommandLine& line, const BookmarkName& name, Client& client) {
+    if (const auto cleared = client.bookmarks().unmark(name); !cleared) return fail(line, cleared.error());
     return report_done(
         line, line.json() ? server::json_text({{"scope", name.scope}, {"bookmark", name.bookmark}, {"marked", false}})
                           : "bookmark " + name.to_string() + " has no mark");
@@ -84,7 +87,7 @@ int with_bookmark(const CommandLine& line, const std::string& text, Act act) {
     if (!name) return fail_usage(line, name.error());
     auto client = connect(line);
     if (!client) return fail_usage(line, client.error());
-    return act(line, *name, (*client)->bookmarks());
+    return act(line, *name, **client);
 }
 
 }  // namespace
@@ -115,10 +118,8 @@ void add_bookmark_commands(CLI::App& root, CommandLine& line) {
     add("unmark", "Let any program open a bookmark that a Flink job has marked; that job's last output may be missing",
         unmark_bookmark);
     const auto confirmation = std::make_shared<Confirmation>();
-    const auto remove = [confirmation](const CommandLine& given, const BookmarkName& name, BookmarkManager& bookmarks) {
-        const auto preview = [&](Client& client) { return preview_bookmark_deletion(client, name); };
-        const std::optional<int> code = confirm_loss(given, *confirmation, preview);
-        return code ? *code : remove_bookmark(given, name, bookmarks);
+    const auto remove = [confirmation](const CommandLine& given, const BookmarkName& name, Client& client) {
+        return remove_bookmark(given, name, client, *confirmation);
     };
     add_confirmation_options(*add("delete", "Delete a bookmark; a program that has it open can commit no more", remove),
                              *confirmation);

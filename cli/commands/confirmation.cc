@@ -7,13 +7,16 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/terminal.h"
+#include "client/core_of.h"
 #include "common/base/text.h"
 #include "server/frontend/json_text.h"
 #include "server/os/files.h"
 
 namespace millrace::cli {
 
-bool Confirmation::asks() const { return !is_given && is_terminal(kStandardInput) && is_terminal(kStandardError); }
+bool Confirmation::asks() const {
+    return !is_given && (is_required || (is_terminal(kStandardInput) && is_terminal(kStandardError)));
+}
 
 CLI::Option* add_confirmation_options(CLI::App& command, Confirmation& confirmation) {
     command.add_flag("--yes", confirmation.is_given, "Do not ask before a change that cannot be undone");
@@ -31,19 +34,39 @@ Result<void> ask_to_confirm(const std::string& question) {
     return Error{ErrorCode::kFailedPrecondition, "nothing has changed"};
 }
 
-std::optional<int> confirm_loss(const CommandLine& line, const Confirmation& confirmation,
-                                const std::function<Result<Preview>(Client&)>& preview) {
-    if (!confirmation.is_dry_run && !confirmation.asks()) return std::nullopt;
-    const auto client = connect(line);
-    const Result<Preview> effects = client ? preview(**client) : client.error();
-    if (!effects) return fail(line, effects.error());
-    const std::string text = join(effects->lines, "\n");
-    if (confirmation.is_dry_run) {
-        const std::string json = server::json_text({{"dry_run", true}, {"effects", effects->lines}});
-        return print_line(line, line.json() ? json : text + "\ndry run: nothing has changed") ? kDone : kFailed;
+Result<Preview> preview_change(Client& client, const Change& change, std::string* token) {
+    Review review{client::core_of(client), token != nullptr ? Review::Step::kPreview : Review::Step::kDryRun};
+    MR_TRY_VOID(review.finish(change(review)));
+    if (token != nullptr) *token = review.token();
+    return review.preview;
+}
+
+Result<void> make_change(Client& client, const Change& change, std::string token) {
+    Review review{client::core_of(client), Review::Step::kChange, std::move(token)};
+    return review.finish(change(review));
+}
+
+Result<std::optional<int>> try_change(const CommandLine& line, Client& client, const Confirmation& confirmation,
+                                      const Change& change) {
+    std::string token;
+    if (confirmation.is_dry_run || confirmation.asks()) {
+        MR_TRY(const Preview effects, preview_change(client, change, confirmation.is_dry_run ? nullptr : &token));
+        const std::string text = join(effects.lines, "\n");
+        if (confirmation.is_dry_run) {
+            const std::string json = server::json_text({{"dry_run", true}, {"effects", effects.lines}});
+            return std::optional<int>{
+                print_line(line, line.json() ? json : text + "\ndry run: nothing has changed") ? kDone : kFailed};
+        }
+        if (effects.has_loss) MR_TRY_VOID(ask_to_confirm(text + "\n" + confirmation.question));
     }
-    const Result<void> confirmed = effects->has_loss ? ask_to_confirm(text + "\nContinue?") : ok();
-    return confirmed ? std::nullopt : std::optional{fail(line, confirmed.error())};
+    MR_TRY_VOID(make_change(client, change, std::move(token)));
+    return std::optional<int>{};
+}
+
+std::optional<int> confirm_change(const CommandLine& line, Client& client, const Confirmation& confirmation,
+                                  const Change& change) {
+    const Result<std::optional<int>> code = try_change(line, client, confirmation, change);
+    return code ? *code : fail(line, code.error());
 }
 
 }  // namespace millrace::cli

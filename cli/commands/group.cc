@@ -8,16 +8,15 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/commands.h"
+#include "cli/commands/confirmation.h"
 #include "cli/commands/group_positions.h"
 #include "cli/commands/kafka_group.h"
 #include "cli/commands/listing.h"
-#include "cli/commands/previews.h"
 #include "cli/input/stream_place.h"
 #include "cli/render/group_description.h"
 #include "cli/render/saved_file.h"
 #include "cli/transfer/group_read.h"
 #include "client/core_of.h"
-#include "client/group/config.h"
 #include "client/group/group_admin.h"
 #include "client/group/skips.h"
 #include "common/base/text.h"
@@ -25,6 +24,7 @@
 #include "common/model/segment_words.h"
 #include "server/frontend/group_json.h"
 #include "server/frontend/json_text.h"
+#include "server/frontend/previews.h"
 #include "server/os/clocks.h"
 #include "server/os/files.h"
 #include "server/rest/group_lag.h"
@@ -164,30 +164,29 @@ struct GroupCommand {
     int remove() const {
         const Result<GroupConfig> config = client.groups().configuration(name);
         if (const auto clear = config ? refuse_namesake() : ok(); !clear) return fail(line, clear.error());
-        if (!config && config.error().is(ErrorCode::kNotFound) &&
-            (arguments.confirmation.is_dry_run || arguments.confirmation.asks()))
-            return fail_or_try_kafka(records::KafkaGroupsRequest::DELETE, config.error());
-        const auto preview = [this](Client&) { return Preview{{"deletes " + group_with_lag(client, name)}}; };
-        if (const auto code = confirm_loss(line, arguments.confirmation, preview)) return *code;
-        const Result<void> removed = client.groups().remove(name);
-        if (!removed) return fail_or_try_kafka(records::KafkaGroupsRequest::DELETE, removed.error());
-        return report(removed, "deleted", {{"deleted", true}});
+        const auto change = [this](Review& review) -> Result<void> {
+            MR_TRY_VOID(await(review, server::review_group_deletion(review, name)));
+            return client.groups().remove(name);
+        };
+        const Result<std::optional<int>> code = try_change(line, client, arguments.confirmation, change);
+        if (!code) return fail_or_try_kafka(records::KafkaGroupsRequest::DELETE, code.error());
+        return *code ? **code : report(ok(), "deleted", {{"deleted", true}});
     }
 
 private:
     // Asks if the reset skips events, and afterwards prints the way back.
-    int move_to(const GroupConfig& next) const {
+    int move_to(GroupConfig next) const {
         const std::vector<GroupStream>& starts = next.streams;
-        const auto preview = [&](Client&) -> Result<Preview> {
-            // The reset begins with this call, so a dry run is refused in the same way.
-            MR_TRY_VOID(client::call_core<client::group::Config>(
-                client, [&](client::ClientCore& core) { return client::group::to_stored_config(core, next); }));
-            return preview_reset(client, name, starts);
-        };
-        if (const auto code = confirm_loss(line, arguments.confirmation, preview)) return *code;
         const auto config = client.groups().configuration(name);
-        const auto before = client.groups().describe(name);
-        if (const Result<void> done = client.groups().reset(name, next); !done) return fail(line, done.error());
+        std::optional<GroupDescription> before;
+        const auto change = [&](Review& review) -> Result<void> {
+            MR_TRY_VOID(await(review, server::review_reset(review, name, next)));
+            if (!review.is_preview()) {
+                if (auto now = client.groups().describe(name)) before = std::move(*now);
+            }
+            return client.groups().reset(name, next);
+        };
+        if (const auto code = confirm_change(line, client, arguments.confirmation, change)) return *code;
         const auto after = client.groups().configuration(name);
         const auto is_read = [&](const StreamName& stream) {
             return std::ranges::count(after ? after->streams : starts, stream, &GroupStream::stream) > 0;
@@ -334,8 +333,13 @@ int run_group_command(const CommandLine& line, const GroupArguments& arguments, 
     if (!client) return fail_usage(line, client.error());
     if (action == nullptr) return list_groups(line, *arguments.list.scope, (*client)->groups());
     const auto name = parse_group_name(arguments.group);
-    if (!name && kafka_action && arguments.group.find('/') != std::string::npos)
+    // No reader group can have such a name.
+    if (!name && kafka_action && !arguments.is_not_kafka && parse_kafka_group(arguments.group)) {
+        if (describe_kafka_group(line, arguments.group))
+            return run_kafka_group(line, {*kafka_action, arguments.group, arguments.reset_to, arguments.streams,
+                                          arguments.is_forced, arguments.confirmation});
         return fail_usage(line, {name.error().code(), name.error().detail() + "; for a Kafka group, add --kafka"});
+    }
     if (!name) return fail_usage(line, name.error());
     return (GroupCommand{line, arguments, *name, **client}.*action)();
 }
@@ -455,9 +459,11 @@ void add_group_commands(CLI::App& root, CommandLine& line) {
         "Each record comes once more, to this group only, and with a new count of deliveries.\n"
         "Examples:\n  millrace group retry shop/mail");
     retry->add_option("SCOPE/GROUP", arguments->group, "The group")->required();
+    add_confirmation_options(*retry, arguments->confirmation);
     add_client_options(*retry, line);
-    retry->callback(
-        [&line, arguments] { line.action = [&line, arguments] { return retry_share_group(line, arguments->group); }; });
+    retry->callback([&line, arguments] {
+        line.action = [&line, arguments] { return retry_share_group(line, arguments->group, arguments->confirmation); };
+    });
 
     CLI::App* list = add("list", nullptr, "List reader groups with their readers and their lag",
                          "Examples:\n  millrace group list\n  millrace group list logs");

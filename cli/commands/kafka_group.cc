@@ -20,6 +20,7 @@
 #include "server/frontend/group_notes.h"
 #include "server/frontend/json_text.h"
 #include "server/frontend/kafka_groups.h"
+#include "server/frontend/previews.h"
 #include "server/frontend/share_creation.h"
 
 namespace millrace::cli {
@@ -126,14 +127,21 @@ Result<void> make_dead_letter_topic(const CommandLine& line, const KafkaRequest&
     return ok();
 }
 
+Result<records::KafkaGroups> send_change(Review& review, const KafkaRequest& request) {
+    Result<records::KafkaGroups> reply = await(review, server::change_kafka_group(review, request));
+    if (reply || !reply.error().is(ErrorReason::kRecordsLocked)) return reply;
+    return Error{reply.error().code(), reply.error().detail() + " with --force"};
+}
+
 // Creates or configures a group, and only then makes the topic of --dead-letters, so that a refusal leaves none behind.
-Result<records::KafkaGroups> change_kafka_group(const CommandLine& line, const KafkaRequest& request,
-                                                const ShareGroupWords& share) {
-    Result<records::KafkaGroups> reply = call_kafka_groups(line, request);
-    if (!share.dead_letters || (!reply && !reply.error().is(ErrorCode::kInvalidArgument))) return reply;
+Result<void> configure_group(const CommandLine& line, Review& review, const KafkaRequest& request,
+                             const ShareGroupWords& share) {
+    const Result<records::KafkaGroups> reply = send_change(review, request);
+    if (!reply && (!share.dead_letters || !reply.error().is(ErrorCode::kInvalidArgument))) return reply.error();
+    if (!share.dead_letters) return ok();
     if (reply) {
         const Result<void> made = make_dead_letter_topic(line, request, request.action() == KafkaRequest::CONFIGURE);
-        if (made) return reply;
+        if (made || review.is_preview()) return made;
         return Error{ErrorCode::kFailedPrecondition,
                      "the group is ready, but its dead records will wait for their topic: " + made.error().detail() +
                          ". Then run 'millrace group update' with --dead-letters"};
@@ -141,7 +149,18 @@ Result<records::KafkaGroups> change_kafka_group(const CommandLine& line, const K
     // The server refuses a topic that takes no letters yet. This dry run shows whether it refuses anything else.
     MR_TRY_VOID(check_group_settings(line, request));
     MR_TRY_VOID(make_dead_letter_topic(line, request, true));
-    return call_kafka_groups(line, request);
+    if (!review.is_preview()) MR_TRY_VOID(call_kafka_groups(line, request));
+    return ok();
+}
+
+std::optional<int> confirm_kafka_change(const CommandLine& line, const Confirmation& confirmation,
+                                        const KafkaRequest& request, std::optional<records::KafkaGroups>& reply) {
+    const auto client = connect(line);
+    if (!client) return fail(line, client.error());
+    return confirm_change(line, **client, confirmation, [&](Review& review) -> Result<void> {
+        MR_TRY(reply, send_change(review, request));
+        return ok();
+    });
 }
 
 int report_group_change(const CommandLine& line, const KafkaRequest& request, const char* change, bool has_changed) {
@@ -152,61 +171,17 @@ int report_group_change(const CommandLine& line, const KafkaRequest& request, co
                                                (has_changed ? change : "exists already"));
 }
 
-// The partitions that a reset or a deletion affects, as lines for Kafka's kafka-consumer-groups.sh --from-file.
-struct OldOffsets {
+// The partitions that a reset affects, as lines for Kafka's kafka-consumer-groups.sh --from-file.
+std::string old_offsets(const records::KafkaGroup& group, const KafkaRequest& change) {
     std::string lines;
-    std::int64_t lag = 0;
-};
-
-OldOffsets old_offsets(const records::KafkaGroup& group, const KafkaRequest& change) {
-    OldOffsets old;
     for (const auto& topic : group.topics()) {
-        const auto is_named = [&](const auto& one) { return one.name() == topic.name(); };
-        if (!change.topics().empty() && std::ranges::none_of(change.topics(), is_named)) continue;
+        if (!change.topics().empty() && !names_topic(change, topic.name())) continue;
         for (const auto& one : topic.partitions()) {
-            old.lag += std::max<std::int64_t>(one.lag(), 0);
             if (one.offset() < 0) continue;
-            old.lines += "\n" + topic.name() + "," + std::to_string(one.index()) + "," + std::to_string(one.offset());
+            lines += "\n" + topic.name() + "," + std::to_string(one.index()) + "," + std::to_string(one.offset());
         }
     }
-    return old;
-}
-
-Result<void> check_new_topics(StreamManager& streams, const records::KafkaGroup& group, const KafkaRequest& change) {
-    const auto target = group.settings().find(kDeadLetterSetting);
-    for (const auto& topic : change.topics()) {
-        if (group.type() == "share" && target != group.settings().end() && target->second == topic.name())
-            return Error{ErrorCode::kFailedPrecondition,
-                         kafka_name(group) + " cannot read the topic that takes its dead letters"};
-        const StreamName stream{change.scope(), stream_of_topic(topic.name())};
-        MR_TRY(const std::string found, streams.topic_name(stream));
-        MR_TRY_VOID(check_is_topic(stream, found, topic.name()));
-    }
-    return ok();
-}
-
-// Repeats the server's refusals, so that a dry run or a question promises no change that would fail.
-Result<void> check_kafka_change(StreamManager& streams, const records::KafkaGroup& group, const KafkaRequest& change) {
-    const auto refuse = [&](const std::string& why) {
-        return Error{ErrorCode::kFailedPrecondition, kafka_name(group) + why};
-    };
-    if (group.member_count() > 0)
-        return refuse(" has members; stop its consumers, and wait until their sessions have ended");
-    if (const auto locks = static_cast<std::uint64_t>(group.queue().locked()); locks > 0 && !change.force())
-        return refuse(": workers hold " + counted(locks, "record") +
-                      ". Stop them, and wait until their locks have ended, or add --force");
-    if (change.action() == KafkaRequest::RESET && change.topics().empty() && group.topics().empty())
-        return refuse(" has no offsets; name its topics");
-    return check_new_topics(streams, group, change);
-}
-
-Preview preview_kafka_change(const records::KafkaGroup& group, const KafkaRequest& change) {
-    if (change.action() == KafkaRequest::DELETE) return {{"deletes " + kafka_group_with_lag(group)}};
-    const std::int64_t lag = change.to() == KafkaRequest::HEAD ? 0 : old_offsets(group, change).lag;
-    return {
-        {"resets " + kafka_group_with_lag(group), (change.to() == KafkaRequest::TIME ? "  skips up to " : "  skips ") +
-                                                      counted_with_commas(static_cast<std::uint64_t>(lag), "record")},
-        lag > 0 || group.queue().dead() > 0 || (group.lag_unknown() && change.to() != KafkaRequest::HEAD)};
+    return lines;
 }
 
 struct TopicChanges {
@@ -229,26 +204,6 @@ Result<TopicChanges> topic_changes(const CommandLine& line, const KafkaGroupWord
         changes.removed.add_topics()->set_name(topic);
     }
     return changes;
-}
-
-Result<Preview> preview_topic_changes(StreamManager& streams, const records::KafkaGroup& group,
-                                      const TopicChanges& changes) {
-    Preview preview{{}, !changes.removed.topics().empty()};
-    const auto& added = changes.added.topics();
-    const auto is_read = [&](const auto& topic) { return names_topic(group, topic.name()); };
-    for (const auto& topic : added) preview.lines.push_back("adds topic " + topic.name());
-    MR_TRY_VOID(check_new_topics(streams, group, changes.added));
-    for (const auto& topic : changes.removed.topics()) {
-        // The group keeps the name of a deleted topic, and does not show it.
-        if (!is_read(topic) && streams.topic_name({group.scope(), stream_of_topic(topic.name())}))
-            return Error{ErrorCode::kNotFound, kafka_name(group) + " does not read the topic '" + topic.name() + "'"};
-        MR_TRY(preview.lines.emplace_back(), topic_removal(group, topic.name(), changes.removed.force()));
-    }
-    const auto stays = [&](const auto& topic) { return !names_topic(changes.removed, topic.name()); };
-    if (!changes.removed.topics().empty() && added.empty() && std::ranges::none_of(group.topics(), stays))
-        return Error{ErrorCode::kFailedPrecondition,
-                     "a share group needs a topic; add another first, or delete the group"};
-    return preview;
 }
 
 }  // namespace
@@ -313,28 +268,13 @@ int create_share_group(const CommandLine& line, const KafkaGroupWords& words, co
     if (const auto found = describe_kafka_group(line, words.group); found && is_taken(*found))
         return refuse({ErrorCode::kAlreadyExists, "group '" + kafka_text(words.group) + "' exists already"});
     if (const Result<void> checked = check_sources(line, *request, share); !checked) return fail(line, checked.error());
-    if (const auto reply = change_kafka_group(line, *request, share); !reply) return refuse(reply.error());
+    const auto client = connect(line);
+    if (!client) return fail(line, client.error());
+    const auto create = [&](Review& review) { return configure_group(line, review, *request, share); };
+    if (const Result<void> made = make_change(**client, create); !made) return refuse(made.error());
     remark_on_settings(line, "group " + kafka_text(words.group),
                        server::group_setting_notes(request->settings(), "share"));
     return report_group_change(line, *request, "created", true);
-}
-
-Result<std::string> topic_removal(const records::KafkaGroup& group, const std::string& topic, bool is_forced) {
-    std::uint64_t lag = 0;
-    std::uint64_t locks = 0;
-    for (const auto& own : group.topics()) {
-        if (own.name() != topic) continue;
-        for (const auto& one : own.partitions()) {
-            lag += static_cast<std::uint64_t>(std::max<std::int64_t>(one.lag(), 0));
-            locks += static_cast<std::uint64_t>(one.queue().locked());
-        }
-    }
-    if (locks > 0 && !is_forced)
-        return Error{ErrorCode::kFailedPrecondition, kafka_name(group) + ": workers hold " + counted(locks, "record") +
-                                                         " of topic '" + topic +
-                                                         "'. Stop them, and wait until their locks have ended"};
-    return "removes topic " + topic + " from queue " + kafka_name(group) + ", with " +
-           (group.lag_unknown() ? "at least " : "") + counted_with_commas(lag, "unread record");
 }
 
 int update_kafka_group(const CommandLine& line, const KafkaGroupWords& words, const ShareGroupWords& share) {
@@ -372,20 +312,18 @@ int update_kafka_group(const CommandLine& line, const KafkaGroupWords& words, co
     if (const Result<void> checked = check_sources(line, *request, share); !checked) return fail(line, checked.error());
     request->clear_topics();
     request->set_action(KafkaRequest::CONFIGURE);
-    const auto preview = [&](Client& client) -> Result<Preview> {
-        // The command prepares only the topic of --dead-letters. The server can judge one from --set as it is.
-        KafkaRequest trial = *request;
-        trial.set_only_checks(true);
-        if (share.dead_letters) trial.mutable_settings()->erase(kDeadLetterSetting);
-        MR_TRY_VOID(call_kafka_groups(line, trial));
-        const records::KafkaGroup& now = found->groups(0);
-        MR_TRY(Preview all, preview_topic_changes(client.streams(), now, *topics));
-        const bool unsubscribes = subscribes(now.settings()) && !subscribes(request->settings()) &&
-                                  request->settings().contains(kafka::groups::kSubscriberSetting);
-        all.lines.insert(all.lines.begin(),
-                         (unsubscribes ? "ends the wait of retention for " : "updates ") + kafka_group_with_lag(now));
-        all.has_loss = all.has_loss || unsubscribes;
-        return all;
+    const auto change = [&](Review& review) -> Result<void> {
+        if (request->settings().empty()) review.add("updates " + server::kafka_group_with_lag(found->groups(0)), false);
+        // An older server's preview must still show all steps.
+        if (!request->settings().empty()) MR_TRY_VOID(review.finish(configure_group(line, review, *request, share)));
+        for (const KafkaRequest& next : {topics->added, topics->removed}) {
+            if (next.topics().empty()) continue;
+            const auto reply = send_change(review, next);
+            // A dry run has not added the topics that would stay.
+            if (reply || (review.is_preview() && !added.empty() && reply.error().is(ErrorReason::kLastTopic))) continue;
+            MR_TRY_VOID(review.finish(reply.error()));
+        }
+        return ok();
     };
     records::KafkaGroup changed = found->groups(0);
     for (const auto& [name, value] : request->settings()) {
@@ -393,20 +331,18 @@ int update_kafka_group(const CommandLine& line, const KafkaGroupWords& words, co
         if (value.empty()) changed.mutable_settings()->erase(name);
     }
     remark_on_settings(line, "group " + kafka_text(group), server::group_setting_notes(changed));
-    if (const auto code = confirm_loss(line, words.confirmation, preview)) return *code;
-    auto reply = request->settings().empty() ? found : change_kafka_group(line, *request, share);
-    for (const KafkaRequest& next : {topics->added, topics->removed}) {
-        if (reply && !next.topics().empty()) reply = call_kafka_groups(line, next);
-    }
-    return reply ? report_group_change(line, *request, "updated", true) : fail(line, reply.error());
+    const auto client = connect(line);
+    if (!client) return fail(line, client.error());
+    const std::optional<int> code = confirm_change(line, **client, words.confirmation, change);
+    return code ? *code : report_group_change(line, *request, "updated", true);
 }
 
-int retry_share_group(const CommandLine& line, const std::string& group) {
+int retry_share_group(const CommandLine& line, const std::string& group, const Confirmation& confirmation) {
     Result<KafkaRequest> request = request_about(group, {});
     if (!request) return fail_usage(line, request.error());
     request->set_action(KafkaRequest::RETRY);
-    const auto reply = call_kafka_groups(line, *request);
-    if (!reply) return fail(line, reply.error());
+    std::optional<records::KafkaGroups> reply;
+    if (const auto code = confirm_kafka_change(line, confirmation, *request, reply)) return *code;
     if (!reply->troubles().empty()) return fail(line, server::unfinished_retry(*reply));
     const auto dead = [](std::int64_t count) { return counted(static_cast<std::uint64_t>(count), "dead record"); };
     const nlohmann::ordered_json json{{"scope", request->scope()},
@@ -427,7 +363,7 @@ int run_kafka_group(const CommandLine& line, const KafkaGroupWords& words, std::
     if (!parsed_name) return fail_usage(line, parsed_name.error());
     KafkaRequest& request = *parsed_name;
     const bool changes = words.action != KafkaRequest::DESCRIBE;
-    const auto found = if_missing || changes ? call_kafka_groups(line, request) : records::KafkaGroups{};
+    const auto found = call_kafka_groups(line, request);
     if (!found && if_missing)
         return fail(line, found.error().is(ErrorCode::kUnavailable) || found.error().is(ErrorCode::kPermissionDenied)
                               ? found.error()
@@ -438,43 +374,22 @@ int run_kafka_group(const CommandLine& line, const KafkaGroupWords& words, std::
         if (const Result<void> parsed = add_reset(line, words, request); !parsed)
             return fail_usage(line, parsed.error());
     }
-    const auto preview = [&](Client& client) -> Result<Preview> {
-        // A reset can prepare a group for its first consumer.
-        if (!found && found.error().is(ErrorCode::kNotFound) && !request.topics().empty()) {
-            MR_TRY_VOID(check_kafka_change(client.streams(), {}, request));
-            return Preview{{"creates Kafka group " + kafka_text(words.group)}, false};
-        }
-        MR_TRY_VOID(found);
-        const bool moves_all = request.topics().empty() && words.action == KafkaRequest::RESET;
-        if (moves_all && !found->troubles().empty()) return Error{ErrorCode::kPermissionDenied, found->troubles(0)};
-        MR_TRY_VOID(check_kafka_change(client.streams(), found->groups(0), request));
-        // Writers go on while the question is open, so a reset must stop at the ends that it has shown.
-        const auto& shown = found->groups(0).topics();
-        if (moves_all) *request.mutable_topics() = shown;
-        for (auto& topic : *request.mutable_topics()) {
-            if (const auto known = std::ranges::find(shown, topic.name(), &records::KafkaGroup::Topic::name);
-                known != shown.end())
-                topic = *known;
-        }
-        return preview_kafka_change(found->groups(0), request);
-    };
-    if (const auto code = changes ? confirm_loss(line, words.confirmation, preview) : std::nullopt) return *code;
-    const auto reply = call_kafka_groups(line, request);
-    if (!reply && reply.error().is(ErrorReason::kRecordsLocked))
-        return fail(line, {reply.error().code(), reply.error().detail() + " with --force"});
-    if (!reply) return fail(line, reply.error());
+    if (!changes && !found) return fail(line, found.error());
+    std::optional<records::KafkaGroups> reply;
+    if (const auto code = changes ? confirm_kafka_change(line, words.confirmation, request, reply) : std::nullopt)
+        return *code;
     const std::string name = "Kafka group " + TableText{}.field(words.group);
     if (words.action == KafkaRequest::DELETE) {
         const nlohmann::ordered_json json{
             {"scope", request.scope()}, {"group", request.group()}, {"kind", "kafka"}, {"deleted", true}};
         return report_done(line, line.json() ? server::json_text(json) : name + " deleted");
     }
-    const records::KafkaGroup& group = reply->groups(0);
+    const records::KafkaGroup& group = changes ? reply->groups(0) : found->groups(0);
     nlohmann::ordered_json json = server::kafka_group_as_json(group, true);
     if (words.action == KafkaRequest::DESCRIBE)
         return print_line(line, line.json() ? server::json_text(json) : kafka_group_as_tables(group)) ? kDone : kFailed;
     json["reset"] = true;
-    if (const std::string old = found ? old_offsets(found->groups(0), request).lines : ""; !old.empty())
+    if (const std::string old = found ? old_offsets(found->groups(0), request) : ""; !old.empty())
         remark(line, "the old offsets, as TOPIC,PARTITION,OFFSET:" + old);
     return report_done(
         line, line.json() ? server::json_text(json) : name + " reset; its lag in records is " + kafka_lag(group));

@@ -44,7 +44,7 @@ Result<records::KafkaGroupsRequest> share_creation(const CommandLine& line, cons
                                                    const ShareGroupWords& share);
 
 // These return the exit code.
-int retry_share_group(const CommandLine& line, const std::string& group);
+int retry_share_group(const CommandLine& line, const std::string& group, const Confirmation& confirmation);
 int create_share_group(const CommandLine& line, const KafkaGroupWords& words, const ShareGroupWords& share,
                        bool if_not_exists);
 // `words` has the topics to add, and where the group starts in them.
@@ -61,8 +61,6 @@ Result<records::KafkaGroups> list_kafka_groups(const CommandLine& line, const st
 // Asks whether the server would take the request's settings. It leaves out the topic for dead letters, which the caller
 // may have yet to prepare.
 Result<void> check_group_settings(const CommandLine& line, records::KafkaGroupsRequest request);
-// Names the loss if the queue stops reading the topic. Fails if workers hold its records, unless `is_forced`.
-Result<std::string> topic_removal(const records::KafkaGroup& group, const std::string& topic, bool is_forced);
 // Whether retention waits for a queue with these settings.
 bool subscribes(const google::protobuf::Map<std::string, std::string>& settings);
 int print_kafka_groups(const CommandLine& line, const std::string& scope, bool in_detail);

@@ -14,6 +14,7 @@
 #include "common/base/text_file.h"
 #include "common/schema/registry_terms.h"
 #include "common/schema/schema_files.h"
+#include "server/frontend/previews.h"
 #include "server/os/files.h"
 
 namespace millrace::cli {
@@ -102,7 +103,7 @@ nlohmann::ordered_json schema_version_json(const SchemaReply::Version& version) 
     return {{"subject", version.subject()}, {"version", version.number()}, {"id", version.id()}};
 }
 
-// Each returns the text to print.
+// Each returns the text to print. A deletion has none, because it may ask a question.
 using SchemaAction = Result<std::string> (*)(const CommandLine&, const SchemaArguments&, SchemaRequest);
 
 Result<std::string> register_schema(const CommandLine& line, const SchemaArguments& arguments, SchemaRequest request) {
@@ -166,38 +167,24 @@ Result<std::string> show_schema(const CommandLine& line, const SchemaArguments&,
     return json.dump();
 }
 
-Result<Preview> preview_schema_deletion(const CommandLine& line, SchemaRequest request, bool is_permanent) {
-    request.set_action(request.number() == 0 ? SchemaRequest::LIST_VERSIONS : SchemaRequest::GET_VERSION);
-    request.set_deleted(is_permanent && request.number() != schema::kNewestVersion);
-    MR_TRY(const SchemaReply reply, call_registry(line, request));
-    return Preview{{"deletes " + counted(static_cast<std::uint64_t>(reply.versions_size()), "version") + " of " +
-                    request.subject() + (is_permanent ? " permanently, so that their events no longer decode" : "")},
-                   is_permanent};
-}
-
-Result<std::string> delete_schemas(const CommandLine& line, const SchemaArguments& arguments, SchemaRequest request) {
-    // A repeated request for the newest version would delete a second one.
-    if (request.number() == schema::kNewestVersion) {
-        request.set_action(SchemaRequest::GET_VERSION);
-        MR_TRY(const SchemaReply newest, call_registry(line, request));
-        request.set_number(static_cast<std::int32_t>(newest.versions(0).number()));
-    }
-    request.set_action(SchemaRequest::DELETE);
-    Result<SchemaReply> reply = call_registry(line, request);
-    if (arguments.permanent && (reply || reply.error().is(ErrorCode::kNotFound))) {
-        request.set_permanent(true);
-        reply = call_registry(line, request);
-    }
-    if (!reply) return reply.error();
+int delete_schemas(const CommandLine& line, const SchemaArguments& arguments, SchemaRequest request) {
+    const auto client = connect(line);
+    if (!client) return fail(line, client.error());
+    request.set_permanent(arguments.permanent);
+    SchemaReply reply;
+    const auto remove = [&](Review& review) -> Result<void> {
+        MR_TRY(reply, await(review, server::delete_schemas(review, request)));
+        MR_TRY_VOID(unless_refused(reply));
+        return ok();
+    };
+    if (const auto code = confirm_change(line, **client, arguments.confirmation, remove)) return *code;
     std::vector<std::uint32_t> numbers;
-    for (const SchemaReply::Version& version : reply->versions()) numbers.push_back(version.number());
-    if (line.json()) {
-        return nlohmann::ordered_json{
-            {"subject", request.subject()}, {"deleted", numbers}, {"permanent", arguments.permanent}}
-            .dump();
-    }
-    return counted(numbers.size(), "version") + " of " + request.subject() +
-           (arguments.permanent ? " deleted permanently" : " deleted; stored events still decode");
+    for (const SchemaReply::Version& version : reply.versions()) numbers.push_back(version.number());
+    const nlohmann::ordered_json json{
+        {"subject", request.subject()}, {"deleted", numbers}, {"permanent", arguments.permanent}};
+    const std::string text = counted(numbers.size(), "version") + " of " + request.subject() +
+                             (arguments.permanent ? " deleted permanently" : " deleted; stored events still decode");
+    return print_line(line, line.json() ? json.dump() : text) ? kDone : kFailed;
 }
 
 Result<std::string> schema_compatibility(const CommandLine& line, const SchemaArguments& arguments,
@@ -233,12 +220,7 @@ void add_schema_commands(CLI::App& root, CommandLine& line) {
                 if (!request && request.error().is(ErrorCode::kInvalidArgument))
                     return fail_usage(line, request.error());
                 if (!request) return fail(line, request.error());
-                const auto preview = [&](Client&) {
-                    return preview_schema_deletion(line, *request, arguments->permanent);
-                };
-                if (action == delete_schemas) {
-                    if (const auto code = confirm_loss(line, arguments->confirmation, preview)) return *code;
-                }
+                if (action == nullptr) return delete_schemas(line, *arguments, std::move(*request));
                 const Result<std::string> text = action(line, *arguments, std::move(*request));
                 if (!text) return fail(line, text.error());
                 return print_line(line, *text) ? kDone : kFailed;
@@ -261,7 +243,7 @@ void add_schema_commands(CLI::App& root, CommandLine& line) {
             "Examples:\n  millrace schema show shop/orders\n  millrace schema show shop/orders --version 1");
     CLI::App* check = add("check", "Test whether a schema could be registered; exits with 1 if not", check_schema, true,
                           "Examples:\n  millrace schema check shop/orders order.avsc");
-    CLI::App* remove = add("delete", "Delete a subject or one of its versions", delete_schemas, true,
+    CLI::App* remove = add("delete", "Delete a subject or one of its versions", nullptr, true,
                            "Examples:\n  millrace schema delete shop/orders --version 2\n"
                            "  millrace schema delete shop/orders --permanent");
     CLI::App* mode = add("compatibility", "Print or set the rule for new versions", schema_compatibility, false,

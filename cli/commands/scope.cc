@@ -9,9 +9,10 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/commands.h"
-#include "cli/commands/previews.h"
+#include "cli/commands/confirmation.h"
 #include "common/base/error_reasons.h"
 #include "common/base/text.h"
+#include "server/frontend/previews.h"
 
 namespace millrace::cli {
 namespace {
@@ -57,25 +58,12 @@ int delete_scope(const CommandLine& line, const ScopeArguments& arguments) {
     if (auto legal = check_user_name("scope", arguments.scope); !legal) return fail_usage(line, legal.error());
     auto client = connect(line);
     if (!client) return fail_usage(line, client.error());
-    const Error not_empty{ErrorCode::kFailedPrecondition,
-                          "scope " + arguments.scope +
-                              " is not empty. Delete its streams, reader groups, bookmarks, tables and schemas, or use "
-                              "--recursive"};
-    const auto preview = [&](Client& asked) -> Result<Preview> {
-        MR_TRY(Preview effects, preview_scope_deletion(line, asked, arguments.scope));
-        if (effects.has_loss && !arguments.recursive) return not_empty;
-        return effects;
+    const auto remove = [&](Review& review) -> Result<void> {
+        const Result<void> deleted = await(review, server::delete_scope(review, arguments.scope, arguments.recursive));
+        if (deleted || arguments.recursive || !deleted.error().is(ErrorReason::kNotEmpty)) return deleted;
+        return Error{deleted.error().code(), deleted.error().detail() + ", or use --recursive"};
     };
-    if (arguments.recursive || arguments.confirmation.is_dry_run) {
-        if (const auto code = confirm_loss(line, arguments.confirmation, preview)) return *code;
-    }
-    // Try a plain delete first even with --recursive, because only that call reports a misspelled scope.
-    auto deleted = (*client)->streams().delete_scope(arguments.scope);
-    if (!deleted && deleted.error().is(ErrorCode::kFailedPrecondition)) {
-        if (!arguments.recursive) return fail(line, not_empty);
-        deleted = (*client)->streams().delete_scope_recursive(arguments.scope);
-    }
-    if (!deleted) return fail(line, deleted.error());
+    if (const auto code = confirm_change(line, **client, arguments.confirmation, remove)) return *code;
     const std::string text = line.json() ? nlohmann::ordered_json{{"scope", arguments.scope}, {"deleted", true}}.dump()
                                          : "scope " + arguments.scope + " deleted";
     return report_done(line, text);

@@ -10,8 +10,8 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/commands.h"
+#include "cli/commands/confirmation.h"
 #include "cli/commands/listing.h"
-#include "cli/commands/previews.h"
 #include "cli/commands/stream_policy.h"
 #include "cli/commands/stream_scale.h"
 #include "cli/commands/stream_topic.h"
@@ -27,6 +27,7 @@
 #include "common/model/segment_words.h"
 #include "proto/controller/controller.pb.h"
 #include "proto/controller/methods.h"
+#include "server/frontend/previews.h"
 #include "server/frontend/stream_json.h"
 #include "server/os/files.h"
 #include "server/os/wall_time.h"
@@ -250,13 +251,13 @@ int scale_stream(const CommandLine& line, const StreamArguments& arguments) {
 
 // `planned` is what the words make of a recent configuration.
 Result<void> update_policy(const StreamName& name, StreamManager& streams, const PolicyWords& words,
-                           const StreamConfig& planned) {
+                           const StreamConfig& planned, bool is_preview) {
     if (words.empty()) return ok();
     MR_TRY_VOID(streams.change_configuration(name, [&](StreamConfig& config) -> Result<void> {
         MR_TRY(config, apply(words, config));
         return ok();
     }));
-    if (!words.min_segments || planned.scaling.by != ScalingPolicy::By::kHand) return ok();
+    if (is_preview || !words.min_segments || planned.scaling.by != ScalingPolicy::By::kHand) return ok();
     // The server takes a repeated minimum for no change, but the user has asked for exactly so many segments.
     MR_TRY(const StreamDescription stream, streams.describe(name));
     const auto count = static_cast<std::size_t>(*words.min_segments);
@@ -278,7 +279,8 @@ int update_stream(const CommandLine& line, const StreamArguments& arguments) {
     if (arguments.policy.empty() && settings->empty() && !has_partitions) {
         return fail_usage(line, {ErrorCode::kInvalidArgument, "nothing to change; give at least one option"});
     }
-    return with_stream(line, arguments.stream, [&](const StreamName& name, StreamManager& streams) {
+    return with_stream(line, arguments.stream, [&](const StreamName& name, Client& client) -> int {
+        StreamManager& streams = client.streams();
         auto before = streams.configuration(name);
         if (!before) return fail(line, before.error());
         PolicyWords words = arguments.policy;
@@ -289,25 +291,22 @@ int update_stream(const CommandLine& line, const StreamArguments& arguments) {
         const auto config = apply(words, *before);
         if (!config) return fail_usage(line, config.error());
         for (const std::string& doubt : doubtful_amounts(words, config->retention)) remark(line, doubt);
-        const auto preview = [&](Client& client) -> Result<Preview> {
-            MR_TRY(const std::string exact_name, streams.topic_name(name));
-            if (exact_name.empty() && !settings->empty())
-                return Error{ErrorCode::kFailedPrecondition, name.to_string() + " is no topic, so it has no settings"};
+        const auto change = [&](Review& review) -> Result<void> {
             TopicSettingChanges changes = *settings;
             for (const auto& [limit, value] : limit_changes(words, config->retention))
                 changes[limit] = value.value_or("-1");
-            return preview_retention(line, client, name, config->retention, changes);
+            MR_TRY_VOID(await(review, server::review_limits(review, name, config->retention, changes)));
+            if (!settings->empty()) return streams.change_topic_settings(name, *settings);
+            PolicyWords rest = words;
+            if (!topic->empty()) {
+                MR_TRY_VOID(change_limits(line, review, name, streams, words, config->retention));
+                rest.retention = rest.keep_at_least = rest.keep_at_most = std::nullopt;
+            }
+            return update_policy(name, streams, rest, *config, review.is_preview());
         };
-        if (const auto code = confirm_loss(line, arguments.topic.confirmation, preview)) return *code;
-        if (!topic->empty()) {
-            if (const auto changed = change_limits(line, name, streams, words, config->retention); !changed)
-                return fail(line, changed.error());
-            words.retention = words.keep_at_least = words.keep_at_most = std::nullopt;
-        }
-        const auto updated = has_partitions      ? set_partitions(line, name, streams, arguments.topic)
-                             : settings->empty() ? update_policy(name, streams, words, *config)
-                                                 : streams.change_topic_settings(name, *settings);
-        if (!updated) return fail(line, updated.error());
+        if (const auto code = has_partitions ? set_partitions(line, name, client, arguments.topic)
+                                             : confirm_change(line, client, arguments.topic.confirmation, change))
+            return *code;
         if (standard_output_closed()) return kDone;
         const auto description = streams.describe(name);
         if (!description) return fail(line, description.error());
@@ -324,23 +323,13 @@ Result<StreamPlace> parse_truncation(const CommandLine& line, const std::string&
 }
 
 int truncate_stream(const CommandLine& line, const StreamArguments& arguments) {
-    return with_stream(line, arguments.stream, [&](const StreamName& name, StreamManager& streams) {
-        auto place = parse_truncation(line, arguments.at, name);
+    return with_stream(line, arguments.stream, [&](const StreamName& name, Client& client) -> int {
+        const auto place = parse_truncation(line, arguments.at, name);
         if (!place) return fail_usage(line, place.error());
-        std::optional<Position> shown;
-        const auto preview = [&](Client& client) -> Result<Preview> {
-            MR_TRY(shown, locate(*place, name, streams));
-            return preview_truncation(line, client, *shown, place->tail);
-        };
-        if (const auto code = confirm_loss(line, arguments.topic.confirmation, preview)) return *code;
-        // Writers go on while the question is open, and the answer does not cover their events.
-        if (shown && place->tail) {
-            if (const auto tail = streams.tail(name); !tail || tail->offsets != shown->offsets)
-                place = StreamPlace{.position = shown};
-        }
-        const auto position = truncate_at(line, name, streams, *place);
-        if (!position) return fail(line, position.error());
-        const std::string head = position->to_string();
+        Position position;
+        if (const auto code = truncate_at(line, name, client, *place, arguments.topic.confirmation, position))
+            return *code;
+        const std::string head = position.to_string();
         const std::string text =
             line.json()
                 ? Json{{"scope", name.scope}, {"stream", name.stream}, {"truncated", true}, {"head", head}}.dump()
@@ -357,20 +346,14 @@ int seal_stream(const CommandLine& line, const StreamArguments& arguments) {
 }
 
 int delete_stream(const CommandLine& line, const StreamArguments& arguments) {
-    return with_stream(line, arguments.stream, [&](const StreamName& name, StreamManager& streams) {
-        const auto preview = [&](Client& client) {
-            return preview_stream_deletion(line, client, name, arguments.seals_first);
+    return with_stream(line, arguments.stream, [&](const StreamName& name, Client& client) {
+        const auto remove = [&](Review& review) -> Result<void> {
+            const Result<void> removed = await(review, server::delete_stream(review, name, arguments.seals_first));
+            if (removed || !removed.error().is(ErrorReason::kNotSealed)) return removed;
+            return Error{removed.error().code(), removed.error().detail() + ", or add --seal"};
         };
-        if (const auto code = confirm_loss(line, arguments.topic.confirmation, preview)) return *code;
-        if (arguments.seals_first) {
-            if (const auto sealed = streams.seal(name); !sealed) return fail(line, sealed.error());
-        }
-        if (const auto removed = streams.remove(name); !removed) {
-            const Error& error = removed.error();
-            const bool is_active = error.is(ErrorReason::kNotSealed);
-            return fail(line, is_active ? Error{error.code(), error.detail() + ", or add --seal"} : error);
-        }
-        return print_done(line, name, "deleted");
+        const std::optional<int> code = confirm_change(line, client, arguments.topic.confirmation, remove);
+        return code ? *code : print_done(line, name, "deleted");
     });
 }
 

@@ -16,12 +16,8 @@ namespace {
 using Scaling = ScalingPolicy::By;
 using Retention = RetentionPolicy::By;
 
-// The server counts ages in milliseconds, so they can exceed the 292 years of a config::Duration.
-constexpr std::array<std::pair<std::string_view, std::int64_t>, 5> kAgeUnits{
-    {{"d", 86'400'000}, {"h", 3'600'000}, {"m", 60'000}, {"s", 1000}, {"ms", 1}}};
-
 Result<std::int64_t> parse_age_ms(std::string_view text) {
-    for (const auto& [unit, ms] : kAgeUnits) {
+    for (const auto& [unit, ms] : server::kAgeUnits) {
         if (!text.ends_with(unit)) continue;
         const auto count = parse_number<std::int64_t>(text.substr(0, text.size() - unit.size()));
         if (count && *count > 0 && *count <= INT64_MAX / ms) return *count * ms;
@@ -180,16 +176,6 @@ Result<RetentionPolicy> apply_retention(const PolicyWords& words, RetentionPolic
 
 }  // namespace
 
-std::string spell_kept(std::int64_t amount, Retention type, bool in_days) {
-    if (type != Retention::kMilliseconds)
-        return config::to_string(config::ByteSize{static_cast<std::uint64_t>(amount)});
-    for (const auto& [unit, ms] : kAgeUnits) {
-        if (amount != 0 && amount % ms == 0 && (in_days || unit != "d"))
-            return std::to_string(amount / ms).append(unit);
-    }
-    return "0s";
-}
-
 bool PolicyWords::empty() const {
     return !min_segments && !scaling && !target_rate && !scale_factor && !retention && !keep_at_least &&
            !keep_at_most && !writer_timeout;
@@ -303,21 +289,6 @@ std::string spelled(const RetentionPolicy& policy, bool in_days) {
     if (policy.by == Retention::kNothing) return "no retention";
     return "to keep at least " + spell_kept(policy.least, policy.by, in_days) +
            (policy.most == 0 ? "" : " and at most " + spell_kept(policy.most, policy.by, in_days));
-}
-
-std::string spelled(const TopicLimits& limits, bool in_days) {
-    std::vector<std::string> least;
-    std::vector<std::string> most;
-    if (limits.age_ms) least.push_back(spell_kept(*limits.age_ms, Retention::kMilliseconds, in_days));
-    if (limits.topic_bytes) least.push_back(spell_kept(*limits.topic_bytes, Retention::kBytes));
-    if (limits.partition_bytes)
-        least.push_back(spell_kept(*limits.partition_bytes, Retention::kBytes) + " in each partition");
-    if (limits.max_age_ms) most.push_back(spell_kept(*limits.max_age_ms, Retention::kMilliseconds, in_days));
-    if (limits.max_bytes) most.push_back(spell_kept(*limits.max_bytes, Retention::kBytes));
-    std::vector<std::string> bounds;
-    if (!least.empty()) bounds.push_back("at least " + join(least, " or "));
-    if (!most.empty()) bounds.push_back("at most " + join(most, " or "));
-    return bounds.empty() ? "no retention" : "to keep " + join(bounds, " and ");
 }
 
 }  // namespace millrace::cli

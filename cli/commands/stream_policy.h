@@ -10,6 +10,7 @@
 #include "common/base/result.h"
 #include "common/model/topic_limits.h"
 #include "millrace/stream_manager.h"
+#include "server/frontend/words.h"
 
 namespace CLI {
 class App;
@@ -44,13 +45,11 @@ TopicSettingChanges limit_changes(const PolicyWords& words, const RetentionPolic
 // Says how apply() read each amount of a retention that people may mean otherwise, such as "7" or "6m".
 std::vector<std::string> doubtful_amounts(const PolicyWords& words, const RetentionPolicy& applied);
 
-// "7d" or "10GiB", exactly.
-std::string spell_kept(std::int64_t amount, RetentionPolicy::By type, bool in_days = true);
+using server::spell_kept;
 // "scaled by hand", "to be split at 1000 events/s (scale factor 2)"
 std::string spelled(const ScalingPolicy& policy);
 // "no retention", "to keep at least 168h and at most 720h". With `in_days`, whole days read "7d".
 std::string spelled(const RetentionPolicy& policy, bool in_days = false);
-// "to keep at least 168h or 1GiB in each partition and at most 10GiB"
-std::string spelled(const TopicLimits& limits, bool in_days = false);
+using server::spelled;
 
 }  // namespace millrace::cli

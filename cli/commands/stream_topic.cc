@@ -6,11 +6,11 @@
 #include <CLI/CLI.hpp>
 #include <nlohmann/json.hpp>
 
-#include "cli/controller_call.h"
 #include "cli/render/text_table.h"
 #include "client/streams/topic_calls.h"
 #include "common/base/text.h"
 #include "common/model/topic_settings.h"
+#include "server/frontend/previews.h"
 
 namespace millrace::cli {
 namespace {
@@ -61,12 +61,10 @@ void add_topic_creation_options(CLI::App& command, TopicWords& words) {
 }
 
 void add_topic_update_options(CLI::App& command, TopicWords& words) {
-    CLI::Option* const partitions =
-        command
-            .add_option("--partitions", words.partitions, "Make the stream a topic, or give a topic more partitions")
-            ->check(CLI::Range(1, kMaxPartitions))
-            ->type_name("N");
-    add_confirmation_options(command, words.confirmation)->excludes(partitions);
+    command.add_option("--partitions", words.partitions, "Make the stream a topic, or give a topic more partitions")
+        ->check(CLI::Range(1, kMaxPartitions))
+        ->type_name("N");
+    add_confirmation_options(command, words.confirmation);
     add_set_option(command, words);
     command.add_option("--unset", words.unset, "Return a topic's setting to its default")
         ->type_name("NAME")
@@ -120,25 +118,30 @@ int create_topic(const CommandLine& line, const std::string& text, const TopicWo
     return report_done(line, json.dump());
 }
 
-Result<void> set_partitions(const CommandLine& line, const StreamName& name, StreamManager& streams,
-                            const TopicWords& words) {
-    MR_TRY(const PartitionChange change, streams.set_partitions(name, words.partitions, true));
-    if (change.partitions_before == words.partitions) return ok();
-    if (change.partitions_before > 0) {
+std::optional<int> set_partitions(const CommandLine& line, const StreamName& name, Client& client,
+                                  const TopicWords& words) {
+    const Result<PartitionChange> change = client.streams().set_partitions(name, words.partitions, true);
+    if (!change) return fail(line, change.error());
+    Confirmation confirmation = words.confirmation;
+    if (change->partitions_before == 0) {
+        remark(line, conversion_notice(name, words.partitions, *change));
+        confirmation.is_required = true;
+        confirmation.question = "Make it a topic?";
+    } else if (change->partitions_before != words.partitions) {
         remark(
             line,
             "keys change their partition now. Kafka's consumers, except share consumers with key order, may get a "
             "key's new records before its old ones. So may all readers if a Kafka producer writes that key before it "
             "learns of the change");
-    } else {
-        remark(line, conversion_notice(name, words.partitions, change));
-        if (!words.confirmation.is_given) MR_TRY_VOID(ask_to_confirm("Make it a topic?"));
     }
-    MR_TRY_VOID(streams.set_partitions(name, words.partitions));
-    return ok();
+    return confirm_change(line, client, confirmation, [&](Review& review) -> Result<void> {
+        MR_TRY_VOID(await(review, server::review_partitions(review, name, words.partitions)));
+        MR_TRY_VOID(client.streams().set_partitions(name, words.partitions));
+        return ok();
+    });
 }
 
-Result<void> change_limits(const CommandLine& line, const StreamName& name, StreamManager& streams,
+Result<void> change_limits(const CommandLine& line, Review& review, const StreamName& name, StreamManager& streams,
                            const PolicyWords& words, const RetentionPolicy& applied) {
     MR_TRY(const StreamDescription stream, streams.describe(name));
     if (!stream.topic) return Error{ErrorCode::kFailedPrecondition, "the stream has just changed. Try again"};
@@ -154,12 +157,9 @@ Result<void> change_limits(const CommandLine& line, const StreamName& name, Stre
             ErrorCode::kInvalidArgument,
             "topic '" + stream.topic->name + "' deletes no old records. Add delete to its cleanup.policy first"};
     }
-    Result<void> done = Error{ErrorCode::kCancelled, "interrupted before the controller answered"};
-    MR_TRY_VOID(with_controllers(line, [&](Runtime, client::ControllerClient& controller) -> Task<void> {
-        done = co_await client::change_topic_limits(controller, name, changes);
-    }));
-    if (done && !removed.empty()) remark(line, "removed " + join(removed, ", "));
-    return done;
+    MR_TRY_VOID(await(review, client::change_topic_limits(review.client.controller, name, changes)));
+    if (!review.is_preview() && !removed.empty()) remark(line, "removed " + join(removed, ", "));
+    return ok();
 }
 
 std::string spelled(const TopicDescription& topic, const std::vector<SegmentDescription>& segments) {

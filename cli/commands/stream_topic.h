@@ -37,13 +37,14 @@ int create_topic(const CommandLine& line, const std::string& text, const TopicWo
                  bool if_not_exists);
 
 // Runs `stream update` with --partitions. It first says what will change, and asks before a stream becomes a topic.
-Result<void> set_partitions(const CommandLine& line, const StreamName& name, StreamManager& streams,
-                            const TopicWords& words);
+// Returns an exit code if the command must stop here.
+std::optional<int> set_partitions(const CommandLine& line, const StreamName& name, Client& client,
+                                  const TopicWords& words);
 
 // Lines with the exact name, the settings and the partitions. `segments` are the stream's current ones.
 std::string spelled(const TopicDescription& topic, const std::vector<SegmentDescription>& segments);
 // Applies the words about retention to a topic, and names the limits that this removes.
-Result<void> change_limits(const CommandLine& line, const StreamName& name, StreamManager& streams,
+Result<void> change_limits(const CommandLine& line, Review& review, const StreamName& name, StreamManager& streams,
                            const PolicyWords& words, const RetentionPolicy& applied);
 
 }  // namespace millrace::cli

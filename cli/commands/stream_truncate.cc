@@ -5,8 +5,8 @@
 
 #include "cli/controller_call.h"
 #include "cli/terminal.h"
-#include "client/streams/topic_calls.h"
 #include "proto/records/controller.pb.h"
+#include "server/frontend/previews.h"
 
 namespace millrace::cli {
 namespace {
@@ -39,33 +39,30 @@ Result<std::int64_t> safe_time_ms(const CommandLine& line, std::int64_t time_ms)
 
 }  // namespace
 
-Result<Position> truncate_at(const CommandLine& line, const StreamName& name, StreamManager& streams,
-                             StreamPlace place) {
+std::optional<int> truncate_at(const CommandLine& line, const StreamName& name, Client& client, StreamPlace place,
+                               const Confirmation& confirmation, Position& head) {
     std::int64_t time_ms = 0;
     if (place.time) {
-        MR_TRY(time_ms, safe_time_ms(line, since_1970_ms(*place.time)));
-        time_ms = std::max<std::int64_t>(time_ms, 0);
+        const Result<std::int64_t> safe_ms = safe_time_ms(line, since_1970_ms(*place.time));
+        if (!safe_ms) return fail(line, safe_ms.error());
+        time_ms = std::max<std::int64_t>(*safe_ms, 0);
         place.time = std::chrono::system_clock::time_point{std::chrono::milliseconds{time_ms}};
     }
-    MR_TRY(const Position position, locate(place, name, streams));
-    Result<bool> is_done = false;
-    if (!place.position) {
-        is_done = Error{ErrorCode::kCancelled, "interrupted before the controller answered"};
-        MR_TRY_VOID(with_controllers(line, [&](Runtime, client::ControllerClient& controller) -> Task<void> {
-            is_done = co_await client::truncate_topic(controller, {position, place.tail, time_ms});
-        }));
-    }
-    if (!is_done) return is_done.error();
-    if (!*is_done) MR_TRY_VOID(streams.truncate(name, position));
-    MR_TRY(const std::string topic, streams.topic_name(name));
-    if (topic.empty()) return position;
-    MR_TRY(const Position head, streams.head(name));
-    if (!place.tail && head.offsets != position.offsets) {
-        remark(line,
-               "a topic loses only the first offsets of each partition, so some earlier records may remain. Kafka's "
-               "DeleteRecords and --at tail are exact");
-    }
-    return head;
+    StreamManager& streams = client.streams();
+    return confirm_change(line, client, confirmation, [&](Review& review) -> Result<void> {
+        MR_TRY(const Position wanted, locate(place, name, streams));
+        MR_TRY(const Position cut, await(review, server::truncate_stream(review, {wanted, place.tail, time_ms})));
+        if (review.is_preview()) return ok();
+        MR_TRY(const std::string topic, streams.topic_name(name));
+        MR_TRY(head, topic.empty() ? cut : streams.head(name));
+        if ((!place.tail || cut.offsets != wanted.offsets) && head.offsets != cut.offsets) {
+            remark(
+                line,
+                "a topic loses only the first offsets of each partition, so some earlier records may remain. Kafka's "
+                "DeleteRecords and --at tail are exact");
+        }
+        return ok();
+    });
 }
 
 }  // namespace millrace::cli

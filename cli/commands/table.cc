@@ -5,13 +5,14 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/commands.h"
+#include "cli/commands/confirmation.h"
 #include "cli/commands/listing.h"
-#include "cli/commands/previews.h"
 #include "cli/input/table_input.h"
 #include "cli/render/table_entries.h"
 #include "cli/render/text_table.h"
 #include "common/base/text.h"
 #include "server/frontend/json_text.h"
+#include "server/frontend/previews.h"
 #include "server/os/files.h"
 #include "server/os/output.h"
 
@@ -128,9 +129,8 @@ public:
     }
 
     Result<int> delete_table() {
-        const auto preview = [this](Client& client) { return preview_table_deletion(client, name_); };
-        if (const auto code = confirm_loss(line_, arguments_.confirmation, preview)) return *code;
-        MR_TRY_VOID(client_->tables().remove(name_));
+        const auto remove = [this](Review& review) { return await(review, server::delete_table(review, name_)); };
+        if (const auto code = confirm_change(line_, *client_, arguments_.confirmation, remove)) return *code;
         return confirm("deleted", true, subject() + " deleted");
     }
 

@@ -11,7 +11,6 @@
 #include "cli/render/text_table.h"
 #include "common/base/text.h"
 #include "proto/controller/controller.pb.h"
-#include "proto/controller/methods.h"
 #include "server/frontend/json_text.h"
 #include "server/frontend/kafka_groups.h"
 
@@ -79,16 +78,12 @@ int list_transactions(const CommandLine& line, const TransactionArguments& argum
     api::ListCompletedTxnRequest request;
     request.mutable_streaminfo()->set_scope(name->scope);
     request.mutable_streaminfo()->set_stream(name->stream);
-    const auto body = call_controller(line, proto::controller_method("listCompletedTransactions"),
-                                      request.SerializeAsString(), "transactions");
-    if (!body) return fail(line, body.error());
-    api::ListCompletedTxnResponse reply;
-    if (!reply.ParseFromString(*body))
-        return fail(line, {ErrorCode::kBadRequest, "the list of transactions is malformed"});
+    const auto reply = call_controller(line, proto::kListCompletedTransactionsMethod, request, "transactions");
+    if (!reply) return fail(line, reply.error());
 
     auto listed = nlohmann::ordered_json::array();
     std::vector<std::vector<std::string>> rows{{"TRANSACTION", "STATUS"}};
-    for (const api::TxnResponse& ended : reply.response()) {
+    for (const api::TxnResponse& ended : reply->response()) {
         const TransactionId id{ended.txnid().highbits(), ended.txnid().lowbits()};
         const auto status =
             ended.status() == api::TxnResponse::COMMITTED ? TransactionStatus::kCommitted : TransactionStatus::kAborted;

@@ -3,12 +3,10 @@
 
 #include "common/base/bytes.h"
 #include "common/base/utf8.h"
+#include "server/frontend/words.h"
 
 namespace millrace::cli {
 namespace {
-
-constexpr std::string_view kFieldEscapeBytes = "\t\n\r\\";
-constexpr std::string_view kFieldEscapeLetters = "tnr\\";
 
 bool is_hex_text(std::string_view text) {
     return text.size() % 2 == 0 && text.find_first_not_of("0123456789abcdefABCDEF") == std::string_view::npos;
@@ -21,9 +19,10 @@ Result<std::string> unescape_field(std::string_view text) {
         bytes += text.substr(0, backslash);
         if (backslash == std::string_view::npos) return bytes;
         text.remove_prefix(backslash + 1);
-        const std::size_t letter = text.empty() ? std::string_view::npos : kFieldEscapeLetters.find(text.front());
+        const std::size_t letter =
+            text.empty() ? std::string_view::npos : server::kFieldEscapeLetters.find(text.front());
         if (letter != std::string_view::npos) {
-            bytes += kFieldEscapeBytes[letter];
+            bytes += server::kFieldEscapeBytes[letter];
             text.remove_prefix(1);
         } else if (text.size() >= 3 && text.front() == 'x' && is_hex_text(text.substr(1, 2))) {
             bytes += as_text(from_hex(text.substr(1, 2)).view());
@@ -48,23 +47,7 @@ Result<std::string> TableText::parse_field(std::string_view text) const {
 }
 
 std::string TableText::field(std::string_view bytes) const {
-    if (hex) return to_hex(as_bytes(bytes));
-    std::string text;
-    while (!bytes.empty()) {
-        const CodePoint point = code_point_at(bytes, 0);
-        const bool control = point.value < 0x20 || (point.value >= 0x7F && point.value < 0xA0);
-        // A byte-order mark is escaped too, because the input may start with one that is not data.
-        if (!control && point.is_valid() && point.value != '\\' && point.value != 0xFEFF) {
-            text += bytes.substr(0, point.bytes);
-            bytes.remove_prefix(point.bytes);
-            continue;
-        }
-        const std::size_t letter = kFieldEscapeBytes.find(bytes.front());
-        text += letter == std::string_view::npos ? "\\x" + to_hex(as_bytes(bytes.substr(0, 1)))
-                                                 : std::string{'\\', kFieldEscapeLetters[letter]};
-        bytes.remove_prefix(1);
-    }
-    return text;
+    return hex ? to_hex(as_bytes(bytes)) : server::printable_field(bytes);
 }
 
 std::string TableText::key_fields(const TableKey& key) const {

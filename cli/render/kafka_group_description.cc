@@ -86,14 +86,6 @@ std::string kafka_lag(const records::KafkaGroup& group) {
     return group.lag_unknown() ? "unknown" : kafka_number(group.lag());
 }
 
-std::string kafka_group_with_lag(const records::KafkaGroup& group) {
-    const auto dead = static_cast<std::uint64_t>(group.queue().dead());
-    return (group.type() == "share" ? "queue " : "Kafka group ") + kafka_name(group) + ", with " +
-           (group.lag_unknown() ? "an unknown lag"
-                                : counted_with_commas(static_cast<std::uint64_t>(group.lag()), "unread record")) +
-           (dead > 0 ? " and " + counted_with_commas(dead, "dead record") : "");
-}
-
 std::string kafka_group_as_tables(const records::KafkaGroup& group) {
     std::string text = group.type() == "share" ? queues_as_tables(group) : offsets_as_tables(group);
     std::vector<std::vector<std::string>> rows{{"SETTING", "VALUE"}};

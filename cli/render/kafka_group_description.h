@@ -15,8 +15,6 @@ std::string kafka_text(const std::string& text);
 std::string kafka_number(std::int64_t number);
 std::string kafka_name(const records::KafkaGroup& group);
 std::string kafka_lag(const records::KafkaGroup& group);
-// "queue shop/mail, with 12 unread records"
-std::string kafka_group_with_lag(const records::KafkaGroup& group);
 std::string kafka_group_as_tables(const records::KafkaGroup& group);
 std::string kafka_groups_as_table(const records::KafkaGroups& list);
 

@@ -251,7 +251,8 @@ Task<Result<void>> ControllerClient::delete_scope(std::string scope) {
                                           return no_such_scope(scope);
                                       case pb::DeleteScopeStatus::SCOPE_NOT_EMPTY:
                                           return Error{ErrorCode::kFailedPrecondition,
-                                                       "scope " + scope + " is not empty; delete its contents first"};
+                                                       "scope " + scope + " is not empty; delete its contents first"}
+                                              .because(ErrorReason::kNotEmpty);
                                       default:
                                           return refused("delete scope " + scope, reply.status());
                                   }

@@ -148,7 +148,7 @@ Task<Result<std::optional<keyed::WorkersAdmin>>> GroupAdmin::workers_of(GroupNam
     MR_CO_TRY(const State state, co_await with_replica(group));
     MR_CO_TRY(auto workers, co_await keyed::WorkersAdmin::load_if_marked(client_, group, state));
     const std::optional<TableName> table = marked_table(state);
-    if (workers || !table || !converts) co_return workers;
+    if (workers || !table || !converts || client_.controller.is_dry_run()) co_return workers;
     MR_CO_TRY_VOID(co_await keyed::convert_for_reset(client_, group, *table));
     co_return co_await keyed::WorkersAdmin::load(client_, group);
 }

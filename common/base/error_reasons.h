@@ -28,6 +28,7 @@ enum class ErrorReason : std::uint8_t {
     kDamagedRecord,        // a record of the controller cannot be read
     kNeedsKey,             // a compacted topic has refused an event without a key
     kNoCopy,               // a store refuses a mirror, because the copy is finished
+    kNotEmpty,             // a scope still has objects
     kSourceIsTopic,        // a mirror cannot copy a topic as a stream
 
     // These travel with the status of a call, so their numbers never change (docs/protocol/controller.md).

@@ -2,8 +2,9 @@
 #
 # frontend: a client inside the server's process, and the JSON that the REST API and the commands share.
 millrace_library(frontend
-  SOURCES bookmark_json.cc group_json.cc group_notes.cc json_text.cc kafka_groups.cc kafka_pages.cc local_calls.cc
-    status_json.cc stream_json.cc
-  USES client cluster load proto rpc runtime
-  LIBRARIES nlohmann_json::nlohmann_json)
+  SOURCES bookmark_json.cc group_json.cc group_notes.cc json_text.cc kafka_groups.cc kafka_pages.cc kafka_previews.cc
+    local_calls.cc previews.cc review.cc status_json.cc stream_json.cc words.cc
+  USES client cluster config load proto rpc runtime schema
+  LIBRARIES nlohmann_json::nlohmann_json
+  UNOPTIMIZED kafka_previews previews review words)
 configure_file(version.h.in ${PROJECT_BINARY_DIR}/generated/server/frontend/version.h @ONLY)
