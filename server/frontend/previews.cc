@@ -117,6 +117,9 @@ Task<void> add_dependents(Review& review, StreamName target) {
     for (const records::KafkaGroup& group : kafka.groups()) {
         const auto reads = [&](const auto& topic) { return is_hit({target.scope, stream_of_topic(topic.name())}); };
         if (std::ranges::any_of(group.topics(), reads)) add(kafka_group_with_lag(group));
+        const auto letters = group.settings().find("errors.deadletterqueue.topic.name");
+        if (!is_scope && letters != group.settings().end() && stream_of_topic(letters->second) == target.stream)
+            add("queue " + target.scope + "/" + printable_field(group.id()) + ", for its dead letters");
     }
     if (!trouble.empty()) review.add("  it may have other readers: " + trouble, false);
 }

@@ -436,7 +436,7 @@ private:
         call.sampler = options_.sampler;
         call.peer = job.credentials.peer;
         if (may_name_topic(header_of(call.path, "stream"))) MR_CO_TRY_VOID(co_await resolve_topic(call));
-        co_return co_await job.match.handle(call);
+        co_return co_await run_route(job.match, call);
     }
 
     const Runtime runtime_;

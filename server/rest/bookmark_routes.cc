@@ -6,6 +6,7 @@
 #include "common/base/text.h"
 #include "common/runtime/at_once.h"
 #include "server/frontend/bookmark_json.h"
+#include "server/frontend/previews.h"
 #include "server/rest/routes.h"
 
 namespace millrace::server::rest {
@@ -60,7 +61,7 @@ Answer get_bookmark(Call& call) {
 }
 
 Answer delete_bookmark(Call& call) {
-    MR_CO_TRY_VOID(co_await client::delete_bookmark(call.client, {call.scope(), call.path.at("bookmark")}));
+    MR_CO_TRY_VOID(co_await server::delete_bookmark(*call.review, {call.scope(), call.path.at("bookmark")}));
     co_return no_content();
 }
 

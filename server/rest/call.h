@@ -18,6 +18,10 @@
 #include "common/http/http_server.h"
 #include "common/runtime/permits.h"
 
+namespace millrace::server {
+class Review;
+}
+
 namespace millrace::server::rest {
 
 using telemetry::HttpResponse;
@@ -43,6 +47,7 @@ struct Call {
     std::map<std::string, std::string> query;
     Body body;                     // an object for POST and PUT
     Transfer* transfer = nullptr;  // set for the routes that move events
+    Review* review = nullptr;      // set for the routes that take dry_run
     NodeRecord* node = nullptr;
     const Sampler* sampler = nullptr;  // null if sample-period-seconds is 0
     std::string peer{};

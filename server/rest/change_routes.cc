@@ -4,7 +4,9 @@
 
 #include "client/group/group_admin.h"
 #include "client/streams/stream_admin.h"
+#include "common/model/topic_limits.h"
 #include "controller/stream/epoch.h"
+#include "server/frontend/previews.h"
 #include "server/os/wall_time.h"
 #include "server/rest/routes.h"
 
@@ -42,6 +44,20 @@ Result<RetentionPolicy> retention_in(const Body& json) {
 
 }  // namespace
 
+Task<Result<void>> review_policy(Call& call, RetentionPolicy policy) {
+    MR_CO_TRY(const client::StreamKind now, co_await call.client.controller.kind(call.stream()));
+    // A topic has settings for the bounds. The limits that a new policy lifts delete nothing, so they can stay out.
+    TopicSettingChanges changes;
+    const auto add = [&](std::int64_t RetentionPolicy::* bound, const char* age, const char* size) {
+        const bool is_new = policy.by != now.config.retention.by || policy.*bound != now.config.retention.*bound;
+        if (!now.topic.empty() && is_new && policy.*bound > 0)
+            changes[policy.by == RetentionPolicy::By::kBytes ? size : age] = std::to_string(policy.*bound);
+    };
+    add(&RetentionPolicy::least, kAgeSetting, kWholeSizeSetting);
+    add(&RetentionPolicy::most, kMaxAgeSetting, kMaxSizeSetting);
+    co_return co_await review_limits(*call.review, call.stream(), policy, std::move(changes));
+}
+
 Answer update_policies(Call& call) {
     const ConfigChange change = [&call](StreamConfig& config) -> Result<void> {
         MR_TRY(const std::int64_t segments,
@@ -56,6 +72,9 @@ Answer update_policies(Call& call) {
         return ok();
     };
     client::StreamAdmin admin{call.client};
+    MR_CO_TRY(StreamConfig next, co_await admin.configuration(call.stream()));
+    MR_CO_TRY_VOID(change(next));
+    MR_CO_TRY_VOID(co_await review_policy(call, next.retention));
     MR_CO_TRY_VOID(co_await admin.change_configuration(call.stream(), change));
     co_return no_content();
 }
@@ -107,6 +126,7 @@ Answer reset_group(Call& call) {
         co_return Error{ErrorCode::kFailedPrecondition,
                         "all streams of group " + name.to_string() + " were deleted; delete the group"};
     }
+    MR_CO_TRY_VOID(co_await review_reset(*call.review, name, config));
     MR_CO_TRY_VOID(co_await groups.reset(name, std::move(config)));
     Json reply{{"dropped_streams", std::move(dropped)}};
     if (is_time && !time->remark.empty()) reply["remark"] = time->remark;

@@ -8,6 +8,7 @@
 #include "common/base/text.h"
 #include "common/model/topic.h"
 #include "server/frontend/kafka_groups.h"
+#include "server/frontend/previews.h"
 #include "server/os/wall_time.h"
 #include "server/rest/routes.h"
 #include "server/rest/transfer.h"
@@ -86,7 +87,7 @@ Answer get_kafka_group(Call& call) {
 
 Answer delete_kafka_group(Call& call) {
     MR_CO_TRY(KafkaRequest request, kafka_request(call, KafkaRequest::DELETE));
-    MR_CO_TRY_VOID(co_await ask_kafka_groups(call.client.controller, std::move(request)));
+    MR_CO_TRY_VOID(co_await change_kafka_group(*call.review, std::move(request)));
     co_return no_content();
 }
 
@@ -106,8 +107,8 @@ Answer reset_kafka_group(Call& call) {
             co_return bad_input("until must be the field tail of the group's description");
         request.mutable_topics()->Swap(ends.mutable_topics());
     }
-    MR_CO_TRY(const records::KafkaGroups reply, co_await ask_kafka_groups(call.client.controller, std::move(request)));
-    co_return json_reply(kafka_group_as_json(reply.groups(0), true));
+    MR_CO_TRY(const records::KafkaGroups reply, co_await change_kafka_group(*call.review, std::move(request)));
+    co_return call.review->is_preview() ? no_content() : json_reply(kafka_group_as_json(reply.groups(0), true));
 }
 
 Answer list_kafka_transactions(Call& call) {

@@ -9,6 +9,7 @@
 #include "common/base/text.h"
 #include "common/telemetry/metrics.h"
 #include "controller/stream/epoch.h"
+#include "server/frontend/previews.h"
 #include "server/frontend/status_json.h"
 #include "server/frontend/stream_json.h"
 #include "server/frontend/version.h"
@@ -204,11 +205,8 @@ Answer truncate_stream(Call& call) {
         if (!is_tail) head = Position::parse(until);
         if (!head) co_return head.error();
     }
-    bool is_done = false;
-    if (is_tail) {
-        MR_CO_TRY(is_done, co_await client::truncate_topic(call.client.controller, {*head, true}));
-    }
-    if (!is_done) MR_CO_TRY_VOID(co_await admin.truncate(call.stream(), *head));
+    const client::TopicTruncation truncation{*head, is_tail};
+    MR_CO_TRY_VOID(co_await server::truncate_stream(*call.review, truncation));
     // A topic may keep more than the position does.
     MR_CO_TRY(const Position real, co_await admin.head(call.stream()));
     co_return json_reply({{"head", real.to_string()}});

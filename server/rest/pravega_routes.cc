@@ -9,6 +9,7 @@
 #include "common/base/text.h"
 #include "common/runtime/at_once.h"
 #include "server/frontend/json_text.h"
+#include "server/frontend/previews.h"
 #include "server/rest/pravega_config.h"
 #include "server/rest/routes.h"
 #include "server/rest/transfer.h"
@@ -17,6 +18,13 @@ namespace millrace::server::rest {
 namespace {
 
 Error missing(const std::string& what) { return {ErrorCode::kNotFound, what + " does not exist"}; }
+
+RetentionPolicy policy_of(const pb::RetentionPolicy& policy) {
+    using By = RetentionPolicy::By;
+    if (policy.retentiontype() == pb::RetentionPolicy::UNKNOWN) return {};
+    return {policy.retentiontype() == pb::RetentionPolicy::TIME ? By::kMilliseconds : By::kBytes,
+            policy.retentionparam(), policy.retentionmax()};
+}
 
 // Counts the segments of `from` whose keys lie in several segments of `to`. Both cover all keys in order.
 std::int64_t count_divided(const records::History::Epoch& from, const records::History::Epoch& to) {
@@ -69,8 +77,8 @@ Answer get_scope(Call& call) {
 }
 
 Answer delete_scope(Call& call) {
-    client::StreamAdmin admin{call.client};
-    MR_CO_TRY_VOID(co_await admin.delete_scope(call.scope()));
+    MR_CO_TRY(const bool is_recursive, flag_in(call, "recursive"));
+    MR_CO_TRY_VOID(co_await server::delete_scope(*call.review, call.scope(), is_recursive));
     co_return no_content();
 }
 
@@ -141,6 +149,7 @@ Answer update_stream(Call& call) {
     client::ControllerClient& controller = call.client.controller;
     MR_CO_TRY(const pb::StreamConfig present, co_await stored_config(controller, stream));
     MR_CO_TRY(const pb::StreamConfig config, read_stream_request(stream, call.body, present));
+    MR_CO_TRY_VOID(co_await review_policy(call, policy_of(config.retentionpolicy())));
     pb::UpdateStreamStatus reply;
     const auto called =
         co_await client::call_into(controller, proto::kUpdateStreamMethod, controller.normally(), config, reply);
@@ -159,13 +168,17 @@ Answer update_stream(Call& call) {
 }
 
 Answer delete_stream(Call& call) {
-    MR_CO_TRY_VOID(co_await call.client.controller.remove(call.stream()));
+    MR_CO_TRY(const bool seals, flag_in(call, "seal"));
+    MR_CO_TRY_VOID(co_await server::delete_stream(*call.review, call.stream(), seals));
     co_return no_content();
 }
 
 Answer update_stream_state(Call& call) {
     MR_CO_TRY(const std::string state, text_in(call.body, "streamState"));
     if (state != "SEALED") co_return bad_input("streamState must be SEALED");
+    const std::string name = "stream " + call.stream().to_string();
+    MR_CO_TRY_VOID(co_await call.review->begin("seal " + name));
+    call.review->add("seals " + name + ": it stays readable, but never takes events again, and its writers fail");
     MR_CO_TRY_VOID(co_await call.client.controller.seal(call.stream()));
     co_return json_reply({{"streamState", state}});
 }
@@ -226,6 +239,7 @@ Answer get_reader_group(Call& call) {
 Answer delete_reader_group(Call& call) {
     const GroupName name{call.scope(), call.path.at("group")};
     client::group::GroupAdmin admin{call.client};
+    MR_CO_TRY_VOID(co_await review_group_deletion(*call.review, name));
     MR_CO_TRY_VOID(co_await admin.remove(name));
     co_return no_content();
 }

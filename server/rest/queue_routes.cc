@@ -11,6 +11,7 @@
 #include "common/wire/records.h"
 #include "proto/controller/queue_calls.h"
 #include "server/frontend/kafka_groups.h"
+#include "server/frontend/previews.h"
 #include "server/rest/decoded_events.h"
 #include "server/rest/routes.h"
 #include "server/rest/transfer.h"
@@ -143,7 +144,7 @@ Answer retry_records(Call& call) {
     request.set_action(records::KafkaGroupsRequest::RETRY);
     request.set_scope(call.scope());
     request.set_group(call.path.at("id"));
-    MR_CO_TRY(const records::KafkaGroups reply, co_await ask_kafka_groups(call.client.controller, std::move(request)));
+    MR_CO_TRY(const records::KafkaGroups reply, co_await change_kafka_group(*call.review, std::move(request)));
     if (!reply.troubles().empty()) co_return unfinished_retry(reply);
     co_return json_reply({{"retried_records", reply.retried()}, {"unavailable_records", reply.not_retried()}});
 }

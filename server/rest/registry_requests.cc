@@ -40,6 +40,9 @@ Result<void> check_parameters(const Call& call, SchemaRequest::Action action) {
          {"associationType", "findTags", "lifecycle", "referenceFormat", "reference_format", "resourceType"}) {
         if (!call.text(name).empty()) return bad_input("this registry does not support " + std::string{name});
     }
+    // Confluent's protocol skips unknown parameters, and a request with these must not make a plain change.
+    if (call.query.contains("dry_run") || call.query.contains("confirm"))
+        return bad_input("the registry's routes have no dry run; use DELETE /api/v1/subjects/SCOPE/SUBJECT");
     if (is_set(call, "force") && action != SchemaRequest::SET_MODE)
         return bad_input("this registry does not support force; set the compatibility NONE");
     const std::string format = lower_case(call.text("format"));

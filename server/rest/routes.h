@@ -31,6 +31,9 @@ Match match_route(std::string_view method, std::string_view path);
 Task<Result<records::History>> fetch_history(Call& call, std::int64_t epochs_max, std::int64_t from_ms = 0,
                                              std::int64_t until_ms = kAnyNumber);
 
+// Runs the route. One that takes dry_run gets a Review, and a dry run has its preview as the reply.
+Answer run_route(const Match& match, Call& call);
+
 // pravega_routes.cc
 Answer list_scopes(Call& call);
 Answer create_scope(Call& call);
@@ -88,8 +91,11 @@ Answer delete_bookmark(Call& call);
 
 // subject_search.cc
 Answer search_subjects(Call& call);
+Answer remove_subject(Call& call);
 
 // change_routes.cc
+// Describes and binds the change of a stream or a topic to this retention.
+Task<Result<void>> review_policy(Call& call, RetentionPolicy policy);
 Answer update_policies(Call& call);
 Answer reset_group(Call& call);
 

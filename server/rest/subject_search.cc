@@ -1,14 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The route that searches the subjects of all scopes' schema registries.
+// The routes that search the subjects of all scopes' schema registries, and delete one.
 #include <set>
 
 #include "client/streams/stream_admin.h"
 #include "common/base/text.h"
 #include "common/runtime/at_once.h"
 #include "common/schema/registry_terms.h"
+#include "server/frontend/previews.h"
 #include "server/rest/registry_routes.h"
 #include "server/rest/routes.h"
+#include "server/rest/transfer.h"
 
 namespace millrace::server::rest {
 namespace {
@@ -70,6 +72,21 @@ Answer search_subjects(Call& call) {
     };
     MR_CO_TRY_VOID(co_await for_each_at_once(call.client.runtime.executor, page.size(), add_compatibility));
     co_return json_reply({{"total", total}, {"subjects", std::move(page)}});
+}
+
+// A server of 0.7 would skip dry_run on the registry's own route, and delete.
+Answer remove_subject(Call& call) {
+    MR_CO_TRY_VOID(schema::check_subject(call.path.at("subject")));
+    MR_CO_TRY(const bool is_permanent, flag_in(call, "permanent"));
+    records::SchemaRequest request;
+    request.set_action(records::SchemaRequest::DELETE);
+    request.set_scope(call.scope());
+    request.set_subject(call.path.at("subject"));
+    request.set_permanent(is_permanent);
+    MR_CO_TRY(const records::SchemaReply reply, co_await delete_schemas(*call.review, std::move(request)));
+    if (reply.refusal() == 0) co_return no_content();
+    co_return error_reply(reply.refusal() / 100 == 404 ? 404 : 412,
+                          join({reply.reasons().begin(), reply.reasons().end()}, "; "));
 }
 
 }  // namespace millrace::server::rest

@@ -6,6 +6,7 @@
 #include "common/model/stored_attributes.h"
 #include "common/model/topic_limits.h"
 #include "common/runtime/at_once.h"
+#include "server/frontend/previews.h"
 #include "server/rest/routes.h"
 #include "server/rest/segment_times.h"
 #include "server/rest/transfer.h"
@@ -111,6 +112,7 @@ Answer set_partitions(Call& call) {
     MR_CO_TRY(const std::int64_t partitions, number_in(call.body, "partitions", 1, kMaxPartitions, std::nullopt));
     const Body* const convert = field_of(call.body, "convert");
     if (convert != nullptr && !convert->is_boolean()) co_return bad_input("convert must be true or false");
+    MR_CO_TRY_VOID(co_await review_partitions(*call.review, call.stream(), static_cast<std::int32_t>(partitions)));
     MR_CO_TRY_VOID(co_await client::set_partitions(call.client, call.stream(), static_cast<std::int32_t>(partitions),
                                                    convert != nullptr && convert->get<bool>(), false));
     co_return no_content();
@@ -120,6 +122,7 @@ Answer change_topic_settings(Call& call) {
     const Body* const settings = field_of(call.body, "settings");
     if (settings == nullptr) co_return bad_input("the body needs the object settings");
     MR_CO_TRY(TopicSettingChanges changes, topic_settings_in(*settings));
+    MR_CO_TRY_VOID(co_await review_limits(*call.review, call.stream(), {}, changes));
     MR_CO_TRY_VOID(co_await client::change_topic_settings(call.client, call.stream(), std::move(changes)));
     const Result<TopicDescription> topic = co_await client::describe_topic(call.client, call.stream());
     co_return topic ? with_warnings(no_content(), topic->settings) : no_content();

@@ -3,7 +3,17 @@
 // The dialogs that change scopes and streams. The server decides who may do what.
 
 import { api, fullName, type Stream, type StreamName, type StreamRequest, segmentName } from "./api";
-import { confirmChange, field, INT_MAX, numberInput, select, showField, textInput, withTail } from "./dialog";
+import {
+  checkbox,
+  confirmChange,
+  field,
+  INT_MAX,
+  numberInput,
+  reviewChange,
+  select,
+  showField,
+  textInput,
+} from "./dialog";
 import { h, render } from "./dom";
 import { counted, keyRange } from "./format";
 import { scopeLink, streamLink } from "./route";
@@ -29,13 +39,14 @@ export function createScope(): void {
 }
 
 export function deleteScope(scope: string): void {
-  confirmChange({
+  const recursive = checkbox("recursive");
+  reviewChange({
     title: `Delete the scope ${scope}?`,
-    content: h("p", {}, "The scope must have no streams, reader groups or tables."),
+    content: h("label", { class: "choice" }, recursive, "Also delete everything in it"),
     verb: "Delete scope",
-    typeToConfirm: scope,
-    async apply() {
-      await api.deleteScope(scope);
+    name: scope,
+    request: () => api.deleteScope(scope, recursive.checked),
+    done() {
       location.hash = "#/streams";
       return `Deleted the scope ${scope}.`;
     },
@@ -208,101 +219,50 @@ export function writeEvent(name: StreamName): void {
   });
 }
 
-export const truncateStream = (name: StreamName) => withTail(api.tail(name), (tail) => confirmTruncation(name, tail));
-
-function confirmTruncation(name: StreamName, until: string): void {
+export function truncateStream(name: StreamName): void {
   const what = select("what", { tail: "All events", position: "The events before a position" });
   const position = textInput("position");
   const content = [
-    h("p", {}, "This permanently deletes events. Readers that have not read them skip them."),
-    field("Delete", what, "Events that arrive while this dialog is open stay."),
+    field("Delete", what, "This is permanent. Events that arrive after the preview stay."),
     field("Position", position, "As millrace read --save-position writes it."),
   ];
   what.onchange = () => showField(position, what.value === "position");
   showField(position, false);
-  confirmChange({
+  const at = () => (position.disabled ? "tail" : position.value.trim());
+  reviewChange({
     title: `Truncate ${fullName(name)}?`,
     content,
     verb: "Truncate stream",
-    typeToConfirm: fullName(name),
-    async apply() {
-      const at = position.disabled ? until : position.value.trim();
-      const { head } = await api.truncate(name, position.disabled ? { at: "tail", until } : { at });
+    name: fullName(name),
+    request: () => api.truncate(name, at()),
+    done({ head }) {
       // A topic loses only the first offsets of each partition, so it cannot always be cut at a position.
-      const isShort = !!name.topic && head.split("~")[0] !== at.split("~")[0];
+      const isShort = !!name.topic && at() !== "tail" && head.split("~")[0] !== at().split("~")[0];
       return `Truncated the stream ${fullName(name)}.${isShort ? " Some earlier records may remain." : ""}`;
     },
   });
 }
 
 export function sealStream(name: StreamName): void {
-  confirmChange({
+  reviewChange({
     title: `Seal ${fullName(name)}?`,
-    content: h("p", {}, "A sealed stream stays readable, but it never accepts events again. Its writers fail."),
     verb: "Seal stream",
-    typeToConfirm: fullName(name),
-    async apply() {
-      await api.seal(name);
-      return `Sealed the stream ${fullName(name)}.`;
-    },
+    name: fullName(name),
+    request: () => api.seal(name),
+    done: () => `Sealed the stream ${fullName(name)}.`,
   });
 }
 
-/** Names the groups and bookmarks that depend on a stream, as far as the user may see them. */
-async function dependentsOf(stream: Stream): Promise<string[]> {
-  const query = { stream: fullName(stream) };
-  const [readers, kafka, bookmarks, ofScope] = await Promise.all([
-    api.groups(query),
-    api.kafkaGroups(query),
-    api.bookmarks(query),
-    stream.topic && api.kafkaGroups({ scope: stream.scope, limit: 500 }),
-  ]);
-  const stalled = ofScope ? ofScope.groups.filter((one) => one.dead_letters === stream.topic?.name) : [];
-  const sentence = (names: string[], total: number, start: string, end: string) =>
-    names.length === 0
-      ? []
-      : [`${start} ${names.slice(0, 5).join(", ")}${total > 5 ? ` and ${total - 5} more` : ""}${end}`];
-  const names = (groups: { scope: string; group: string }[]) => groups.map((one) => `${one.scope}/${one.group}`);
-  return [
-    ...sentence(
-      names(stalled),
-      stalled.length,
-      "It takes the dead letters of",
-      ". Their keys then stall at a dead record.",
-    ),
-    ...sentence(names([...readers.groups, ...kafka.groups]), readers.total + kafka.total, "These groups read it:", "."),
-    ...sentence(
-      bookmarks.bookmarks.map((one) => `${one.scope}/${one.bookmark}`),
-      bookmarks.total,
-      "These bookmarks lie in it:",
-      ".",
-    ),
-  ];
-}
-
-export function deleteStream(stream: Stream): void {
-  const isSealed = stream.state === "sealed";
-  const dependents = h("div", {}, h("p", {}, "Looking for groups and bookmarks that depend on it…"));
-  const show = (lines: string[]) =>
-    render(
-      dependents,
-      lines.map((line) => h("p", { class: "problem" }, line)),
-    );
-  dependentsOf(stream).then(show, () => show(["The console could not learn which groups and bookmarks depend on it."]));
-  confirmChange({
-    title: `Delete ${fullName(stream)}?`,
-    content: [
-      h("p", {}, "This permanently deletes the stream and all its events."),
-      !isSealed && h("p", {}, "The stream is still active, so the console seals it first. Its writers fail."),
-      dependents,
-    ],
-    verb: isSealed ? "Delete stream" : "Seal and delete",
-    typeToConfirm: fullName(stream),
-    async apply() {
-      if (!isSealed) await api.seal(stream);
-      await api.deleteStream(stream);
-      location.hash = scopeLink(stream.scope);
-      return `Deleted the stream ${fullName(stream)}.`;
+export function deleteStream(name: StreamName): void {
+  reviewChange({
+    title: `Delete ${fullName(name)}?`,
+    content: h("p", {}, "This is permanent, and the stream's writers fail."),
+    verb: "Delete stream",
+    name: fullName(name),
+    request: () => api.deleteStream(name),
+    done() {
+      location.hash = scopeLink(name.scope);
+      return `Deleted the stream ${fullName(name)}.`;
     },
   });
 }

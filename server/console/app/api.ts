@@ -106,11 +106,7 @@ export interface Scaling {
 
 export interface Storage {
   live_bytes: number;
-  containers: number;
-  container_live_bytes: number;
-  container_dead_bytes: number;
-  container_stored_bytes: number;
-  truncated: boolean;
+  head: string;
 }
 
 export interface Stream extends StreamName {
@@ -260,7 +256,6 @@ export interface Queue {
 export interface KafkaGroup extends GroupName {
   type: "classic" | "consumer" | "share";
   queue?: Queue;
-  dead_letters?: string;
   state: string;
   protocol_type: string | null;
   protocol: string | null;
@@ -327,6 +322,19 @@ export interface GroupList {
   recent?: PastLag[];
 }
 
+export interface Preview {
+  effects: string[];
+  has_loss: boolean;
+  confirm: string;
+}
+
+/** A change that has a dry run. */
+export interface Reviewed<Reply> {
+  preview(): Promise<Preview>;
+  /** Applies the change only to what this preview showed. */
+  confirm(preview: Preview): Promise<Reply>;
+}
+
 export interface StreamRequest {
   streamName: string;
   scalingPolicy: { type: string; minSegments: number; targetRate?: number; scaleFactor?: number };
@@ -340,12 +348,24 @@ export const segmentName = (id: number) => `${Math.floor(id / 2 ** 32)}.${id % 2
 export type Query = Record<string, string | number>;
 
 function withQuery(path: string, query: Query): string {
-  const pairs = Object.entries(query).filter(([, value]) => value !== "");
+  const pairs = Object.entries(query).filter(([name, value]) => value !== "" || name === "group");
   const text = pairs.map(([name, value]) => `${name}=${encodeURIComponent(value)}`).join("&");
   return text ? `${path}?${text}` : path;
 }
 
 const get = <Reply>(path: string, query: Query = {}) => call<Reply>("GET", withQuery(path, query));
+
+function reviewed<Reply>(method: string, path: string, query: Query = {}, body?: object): Reviewed<Reply> {
+  // A token with positions can be too long for a URL.
+  const isInBody = /\/(truncate|reset)$/.test(path) && method === "POST";
+  return {
+    preview: () => call(method, withQuery(path, { ...query, dry_run: "true" }), body),
+    confirm: ({ confirm }) =>
+      isInBody
+        ? call(method, withQuery(path, query), { ...body, confirm })
+        : call(method, withQuery(path, { ...query, confirm }), body),
+  };
+}
 
 function inPath(name: string): string {
   // A browser resolves these two names in any spelling, so the request would reach another object.
@@ -359,8 +379,7 @@ const placesOf = (events: StoredEvent[]) => events.map((event) => `${event.segme
 const ofTable = (name: TableName) => `api/v1/tables/${inPath(name.scope)}/${inPath(name.table)}`;
 const pravega = (name: StreamName) => `v1/scopes/${inPath(name.scope)}/streams/${inPath(name.stream)}`;
 const ofGroup = (name: GroupName) => `api/v1/groups/${inPath(name.scope)}/${inPath(name.group)}`;
-const ofKafkaGroup = (name: GroupName, action = "") =>
-  `api/v1/kafka-groups/${inPath(name.scope)}${action}?group=${encodeURIComponent(name.group)}`;
+const ofKafkaGroup = (name: GroupName) => `api/v1/kafka-groups/${inPath(name.scope)}`;
 const subject = (name: SubjectName, kind: string) => `registry/${inPath(name.scope)}/${kind}/${inPath(name.subject)}`;
 /** A topic's subject has its exact name, which may have "_" where its stream's has ".". */
 async function subjectOf(name: StreamName): Promise<string> {
@@ -381,10 +400,8 @@ export const api = {
   bookmarks: (query: Query) => get<{ total: number; bookmarks: Bookmark[] }>("api/v1/bookmarks", query),
   kafkaGroups: (query: Query) =>
     get<{ total: number; groups: KafkaGroup[]; troubles: string[] }>("api/v1/kafka-groups", query),
-  kafkaGroup: (name: GroupName) => call<KafkaGroupDetails>("GET", ofKafkaGroup(name)),
+  kafkaGroup: (name: GroupName) => get<KafkaGroupDetails>(ofKafkaGroup(name), { group: name.group }),
   stream: (name: StreamName) => get<Stream>(own(name), { rates: "true" }),
-  tail: async (name: StreamName) => (await get<{ tail: string }>(own(name), { tail: "true" })).tail,
-  kafkaTail: async (name: GroupName) => (await get<{ tail: string }>(`${ofKafkaGroup(name)}&tail=true`)).tail,
   storage: (name: StreamName) => get<Storage>(`${own(name)}/storage`),
   history: (name: StreamName, epochs: number) => get<History>(`${own(name)}/history`, { epochs }),
   heatmap: (name: StreamName, query: Query) =>
@@ -434,25 +451,34 @@ export const api = {
       .compatibilityLevel,
 
   createScope: (scopeName: string) => call("POST", "v1/scopes", { scopeName }),
-  deleteScope: (scope: string) => call("DELETE", `v1/scopes/${inPath(scope)}`),
   createStream: (scope: string, request: StreamRequest) => call("POST", `v1/scopes/${inPath(scope)}/streams`, request),
   createTopic: (scope: string, topic: object) => call<StreamName>("POST", `api/v1/topics/${inPath(scope)}`, topic),
-  setPartitions: (name: StreamName, partitions: number) => call("POST", `${ofTopic(name)}/partitions`, { partitions }),
-  changeSettings: (name: StreamName, settings: object) => call("POST", `${ofTopic(name)}/settings`, { settings }),
   append: (name: StreamName, event: string, query: Query) =>
     call("POST", withQuery(`${own(name)}/events`, { ...query, format: "raw" }), new Blob([event])),
   scale: (name: StreamName, seal: number[], ranges: number[][]) => call("POST", `${own(name)}/scale`, { seal, ranges }),
-  truncate: (name: StreamName, place: { at: string; until?: string }) =>
-    call<{ head: string }>("POST", `${own(name)}/truncate`, place),
-  seal: (name: StreamName) => call("PUT", `${pravega(name)}/state`, { streamState: "SEALED" }),
-  deleteStream: (name: StreamName) => call("DELETE", pravega(name)),
-  updatePolicies: (name: StreamName, policies: object) => call("POST", `${own(name)}/policies`, policies),
-  resetGroup: (name: GroupName, to: string, until: Record<string, string>) =>
-    call<{ dropped_streams: string[] }>("POST", `${ofGroup(name)}/reset`, { to, until }),
-  resetKafkaGroup: (name: GroupName, to: string, until: string, force: boolean) =>
-    call("POST", `${ofKafkaGroup(name, "/reset")}&force=${force}`, { to, until }),
-  deleteBookmark: (one: Bookmark) => call("DELETE", `api/v1/bookmarks/${inPath(one.scope)}/${inPath(one.bookmark)}`),
-  deleteKafkaGroup: (name: GroupName, force: boolean) => call("DELETE", `${ofKafkaGroup(name)}&force=${force}`),
+
+  deleteScope: (scope: string, recursive: boolean) =>
+    reviewed("DELETE", `v1/scopes/${inPath(scope)}`, { recursive: String(recursive) }),
+  setPartitions: (name: StreamName, partitions: number) =>
+    reviewed("POST", `${ofTopic(name)}/partitions`, {}, { partitions }),
+  changeSettings: (name: StreamName, settings: object) =>
+    reviewed("POST", `${ofTopic(name)}/settings`, {}, { settings }),
+  truncate: (name: StreamName, at: string) => reviewed<{ head: string }>("POST", `${own(name)}/truncate`, {}, { at }),
+  seal: (name: StreamName) => reviewed("PUT", `${pravega(name)}/state`, {}, { streamState: "SEALED" }),
+  deleteStream: (name: StreamName) => reviewed("DELETE", pravega(name), { seal: "true" }),
+  updatePolicies: (name: StreamName, policies: object) => reviewed("POST", `${own(name)}/policies`, {}, policies),
+  resetGroup: (name: GroupName, request: object) =>
+    reviewed<{ dropped_streams: string[] }>("POST", `${ofGroup(name)}/reset`, {}, request),
+  resetKafkaGroup: (name: GroupName, to: string, force: boolean) =>
+    reviewed("POST", `${ofKafkaGroup(name)}/reset`, { group: name.group, force: String(force) }, { to }),
+  deleteBookmark: (one: Bookmark) =>
+    reviewed("DELETE", `api/v1/bookmarks/${inPath(one.scope)}/${inPath(one.bookmark)}`),
+  deleteKafkaGroup: (name: GroupName, force: boolean) =>
+    reviewed("DELETE", ofKafkaGroup(name), { group: name.group, force: String(force) }),
   deleteGroup: (name: GroupName) =>
-    call("DELETE", `v1/scopes/${inPath(name.scope)}/readergroups/${inPath(name.group)}`),
+    reviewed("DELETE", `v1/scopes/${inPath(name.scope)}/readergroups/${inPath(name.group)}`),
+  deleteSubject: (name: SubjectName, permanent: boolean) =>
+    reviewed("DELETE", `api/v1/subjects/${inPath(name.scope)}/${inPath(name.subject)}`, {
+      permanent: String(permanent),
+    }),
 };

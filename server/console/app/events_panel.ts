@@ -21,7 +21,14 @@ const STARTS: [string, string][] = [
   ["before", "Up to a time"],
 ];
 
-export function eventsPanel(signal: AbortSignal, name: StreamName, segment: SegmentChoice, write: Node): HTMLElement {
+/** `write` is hidden while the user cannot write. `latest` returns what the page has last heard of the stream. */
+export function eventsPanel(
+  signal: AbortSignal,
+  name: StreamName,
+  segment: SegmentChoice,
+  write: HTMLElement,
+  latest: () => { head: string | undefined; partitions: number | undefined },
+): HTMLElement {
   const content = h("div", { class: "events" });
   const footer = h("div", { class: "pager" });
   const payloads = new Payloads(() => show());
@@ -67,6 +74,7 @@ export function eventsPanel(signal: AbortSignal, name: StreamName, segment: Segm
   // The start of each page after the first, up to the one that is shown.
   let trail: string[] = [];
   let list = listFrom("");
+  let listHead: string | undefined;
   let loads: AbortController | undefined;
   let hasSchema = false;
   const isForward = () => ["oldest", "after", "offset"].includes(start.value());
@@ -126,8 +134,12 @@ export function eventsPanel(signal: AbortSignal, name: StreamName, segment: Segm
 
   function nothing(): HTMLElement {
     if (!list.isComplete) return empty("", searches() ? "Searching…" : "Loading…");
+    const { partitions = Infinity } = latest();
+    if (!jump.hidden && partition.valueAsNumber >= partitions)
+      return empty(`No partition ${partition.value}`, `The topic has ${counted(partitions, "partition")}, from 0 on.`);
     if (searches()) return empty("No event matches", "Only ~ ignores upper and lower case.");
     if (trail.length > 0 || !time.hidden || !jump.hidden || segment.value) return empty("No events here");
+    if (write.hidden) return empty("No events");
     return empty("No events", "Write some with ", h("code", {}, `millrace write ${fullName(name)}`), ".");
   }
 
@@ -176,15 +188,21 @@ export function eventsPanel(signal: AbortSignal, name: StreamName, segment: Segm
       strip_length: String(strip.checked),
     };
     const loader = new EventLoader(name, chosen, jump.hidden ? undefined : from);
-    const step = () => (isNewest() ? loader.newest(list) : isForward() ? loader.forward(list) : loader.backward(list));
+    const step = (known: EventList) =>
+      isNewest() ? loader.newest(known) : isForward() ? loader.forward(known) : loader.backward(known);
     poll(own.signal, {
       get everyMs() {
         return list.isComplete || isOffline() ? 1000 : 0;
       },
-      load: async () => loader.withRecords(await step(), list),
-      show(loaded) {
+      async load() {
+        // A truncation may have deleted events of the list, so the page then starts again.
+        const head = latest().head ?? listHead;
+        const known = head === listHead || list.events.length === 0 ? list : firstList();
+        return { head, loaded: await loader.withRecords(await step(known), list) };
+      },
+      show({ head, loaded }) {
         if (list.isComplete && payloads.opened.size > 0) return;
-        list = loaded;
+        [list, listHead] = [loaded, head];
         if (list.isComplete && !follows()) own.abort();
         show();
       },

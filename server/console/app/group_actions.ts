@@ -3,10 +3,9 @@
 // The dialogs that reset and delete a reader group.
 
 import { api, type Group } from "./api";
-import { confirmChange, field, select, showField, textInput, withTail } from "./dialog";
+import { field, reviewChange, select, showField, textInput } from "./dialog";
 import { h } from "./dom";
 import { counted, dateTime } from "./format";
-import { statusOf } from "./http";
 
 const nameOf = (group: Group) => `${group.scope}/${group.group}`;
 
@@ -20,7 +19,7 @@ export function placeChoice(aboutTime: string): { fields: Node[]; chosen(): stri
   const time = textInput("time", { type: "datetime-local", step: 1 });
   time.value = dateTime(Date.now() - 3_600_000).replace(" ", "T");
   const fields = [
-    field("Continue at", to, "The tail is where the events ended when this dialog opened."),
+    field("Continue at", to, "The group skips no event that arrives after the preview."),
     field("Time", time, aboutTime),
   ];
   to.onchange = () => showField(time, to.value === "time");
@@ -28,36 +27,20 @@ export function placeChoice(aboutTime: string): { fields: Node[]; chosen(): stri
   return { fields, chosen: () => (time.disabled ? to.value : new Date(time.value).toISOString()) };
 }
 
-async function tailsOf(group: Group): Promise<Record<string, string>> {
-  const tails: Record<string, string> = {};
-  for (const one of group.streams) {
-    const [scope = "", stream = ""] = one.stream.split("/");
-    try {
-      tails[one.stream] = await api.tail({ scope, stream });
-    } catch (error) {
-      // A reset takes a deleted stream out of the group.
-      if (statusOf(error) !== 404) throw error;
-    }
-  }
-  return tails;
-}
-
-export const resetGroup = (group: Group) => withTail(tailsOf(group), (tails) => confirmReset(group, tails));
-
-function confirmReset(group: Group, tails: Record<string, string>): void {
+export function resetGroup(group: Group): void {
   const place = placeChoice("In this browser's zone. The group continues with the events stored from then on.");
   const content = [
     h("p", {}, "The group forgets its position and its checkpoints, in all its streams."),
     group.readers.length > 0 && h("p", {}, `It has ${counted(group.readers.length, "reader")}, which must join again.`),
     place.fields,
   ];
-  confirmChange({
+  reviewChange({
     title: `Reset ${nameOf(group)}?`,
     content,
     verb: "Reset group",
-    typeToConfirm: nameOf(group),
-    async apply() {
-      const reply = await api.resetGroup(group, place.chosen(), tails);
+    name: nameOf(group),
+    request: () => api.resetGroup(group, { to: place.chosen() }),
+    done(reply) {
       const dropped = reply.dropped_streams.join(", ");
       return `Reset the group ${nameOf(group)}.${dropped && ` It no longer reads ${dropped}.`}`;
     },
@@ -65,7 +48,7 @@ function confirmReset(group: Group, tails: Record<string, string>): void {
 }
 
 export function deleteGroup(group: Group): void {
-  confirmChange({
+  reviewChange({
     title: `Delete ${nameOf(group)}?`,
     content: [
       h("p", {}, "This permanently deletes the group's position and its checkpoints. Its readers fail."),
@@ -73,9 +56,9 @@ export function deleteGroup(group: Group): void {
         h("p", {}, "Retention no longer waits for it, and may delete its unread events."),
     ],
     verb: "Delete group",
-    typeToConfirm: nameOf(group),
-    async apply() {
-      await api.deleteGroup(group);
+    name: nameOf(group),
+    request: () => api.deleteGroup(group),
+    done() {
       location.hash = "#/groups";
       return `Deleted the group ${nameOf(group)}.`;
     },

@@ -67,7 +67,7 @@ async function send(method: string, path: string, request?: unknown): Promise<Ui
     });
     body = new Uint8Array(await response.arrayBuffer());
   } catch {
-    const doubt = method === "GET" ? "" : " The change may or may not have happened.";
+    const doubt = method === "GET" || path.includes("dry_run=true") ? "" : " The change may or may not have happened.";
     throw new ApiError(0, `The server does not answer.${doubt}`);
   }
   if (!response.ok) throw new ApiError(response.status, reasonIn(new TextDecoder().decode(body), response));

@@ -3,7 +3,7 @@
 // Kafka's groups: their list, and one group with its members and its lag in each partition.
 
 import { api, type GroupName, type KafkaGroup, type KafkaGroupDetails, type Queue, type Stream } from "./api";
-import { confirmChange, withTail } from "./dialog";
+import { checkbox, reviewChange } from "./dialog";
 import { type Child, h, render } from "./dom";
 import { count, counted, duration } from "./format";
 import { placeChoice } from "./group_actions";
@@ -143,7 +143,7 @@ function failure(scope: string, row: Partition): Child {
 
 /** A queue refuses a change while its workers hold records, unless the user ticks this box. */
 function forceChoice(group: KafkaGroup): { field: Child; isChosen(): boolean } {
-  const box = h("input", { type: "checkbox", name: "force" });
+  const box = checkbox("force");
   const held = counted(group.queue?.locked_records ?? 0, "record");
   const field = group.type === "share" && [
     h("p", {}, `Its workers hold ${held} now. If they lose their locks, a key can be at two workers.`),
@@ -152,10 +152,10 @@ function forceChoice(group: KafkaGroup): { field: Child; isChosen(): boolean } {
   return { field, isChosen: () => box.checked };
 }
 
-function resetKafkaGroup(group: KafkaGroup, tail: string): void {
+function resetKafkaGroup(group: KafkaGroup): void {
   const place = placeChoice("In this browser's zone. The group continues at the first record with such a timestamp.");
   const force = forceChoice(group);
-  confirmChange({
+  reviewChange({
     title: `Reset ${nameOf(group)}?`,
     content: [
       h("p", {}, "This replaces the group's offsets in all its topics. Stop its consumers first."),
@@ -163,23 +163,21 @@ function resetKafkaGroup(group: KafkaGroup, tail: string): void {
       force.field,
     ],
     verb: "Reset group",
-    typeToConfirm: nameOf(group),
-    async apply() {
-      await api.resetKafkaGroup(group, place.chosen(), tail, force.isChosen());
-      return `Reset the group ${nameOf(group)}.`;
-    },
+    name: nameOf(group),
+    request: () => api.resetKafkaGroup(group, place.chosen(), force.isChosen()),
+    done: () => `Reset the group ${nameOf(group)}.`,
   });
 }
 
 function deleteKafkaGroup(group: KafkaGroup): void {
   const force = forceChoice(group);
-  confirmChange({
+  reviewChange({
     title: `Delete ${nameOf(group)}?`,
     content: [h("p", {}, "This permanently deletes the group's offsets. Stop its consumers first."), force.field],
     verb: "Delete group",
-    typeToConfirm: nameOf(group),
-    async apply() {
-      await api.deleteKafkaGroup(group, force.isChosen());
+    name: nameOf(group),
+    request: () => api.deleteKafkaGroup(group, force.isChosen()),
+    done() {
       location.hash = "#/groups";
       return `Deleted the group ${nameOf(group)}.`;
     },
@@ -231,7 +229,7 @@ export function kafkaGroupPage(signal: AbortSignal, name: GroupName): Page {
       render(
         actions,
         group.may.change && [
-          button("Reset", () => withTail(api.kafkaTail(group), (tail) => resetKafkaGroup(group, tail))),
+          button("Reset", () => resetKafkaGroup(group)),
           button("Delete", () => deleteKafkaGroup(group)),
         ],
       );

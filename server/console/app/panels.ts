@@ -16,6 +16,7 @@ import { Chart } from "./chart";
 import { type Child, h, render } from "./dom";
 import { byteAxisLimit, byteRate, bytes, count, latency, short } from "./format";
 import { sum } from "./heat";
+import { isAdministrator } from "./permissions";
 import { poll } from "./poll";
 import { groupLink, streamLink } from "./route";
 import {
@@ -183,7 +184,9 @@ export function groupsPanel(signal: AbortSignal, stream: string, { onList, searc
   const nothing = () =>
     search?.value
       ? empty("No reader group matches")
-      : empty("No reader groups", "Start one with ", h("code", {}, readCommand(stream)), ".");
+      : isAdministrator()
+        ? empty("No reader groups", "Start one with ", h("code", {}, readCommand(stream)), ".")
+        : empty("No reader groups that you may see", "Groups that your permissions do not cover are hidden.");
   const reload = poll(signal, {
     everyMs: 2000,
     load: () =>

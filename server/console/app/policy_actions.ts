@@ -3,7 +3,7 @@
 // The dialogs that change a stream's scaling and retention. Each leaves the rest of the configuration as it is.
 
 import { api, fullName, type Stream } from "./api";
-import { confirmChange, field, INT_MAX, numberInput, select, showField, textInput } from "./dialog";
+import { field, INT_MAX, numberInput, reviewChange, select, showField, textInput } from "./dialog";
 import { h, render } from "./dom";
 
 export function changeScaling(stream: Stream): void {
@@ -22,22 +22,23 @@ export function changeScaling(stream: Stream): void {
   ];
   type.onchange = () => showField(target, type.value !== "fixed");
   showField(target, type.value !== "fixed");
-  confirmChange({
+  reviewChange({
     title: `Scaling of ${fullName(stream)}`,
     content,
     verb: "Save scaling",
-    async apply() {
+    name: fullName(stream),
+    request() {
       const rate = { target_rate: target.valueAsNumber, scale_factor: stream.scaling.scale_factor ?? 2 };
       const scaling = { type: type.value, ...(!target.disabled && rate) };
       // Another user may have changed the other values since this dialog opened.
       const isSame =
         type.value === stream.scaling.type && (target.disabled || target.valueAsNumber === stream.scaling.target_rate);
-      await api.updatePolicies(stream, {
+      return api.updatePolicies(stream, {
         ...(segments.valueAsNumber !== stream.min_segments && { min_segments: segments.valueAsNumber }),
         ...(!isSame && { scaling }),
       });
-      return `Changed the scaling of ${fullName(stream)}.`;
     },
+    done: () => `Changed the scaling of ${fullName(stream)}.`,
   });
 }
 
@@ -95,18 +96,20 @@ export function changeRetention(stream: Stream): void {
   };
   type.onchange = showFields;
   showFields();
-  confirmChange({
+  reviewChange({
     title: `Retention of ${fullName(stream)}`,
     content,
     verb: "Save retention",
-    typeToConfirm: fullName(stream),
-    async apply() {
+    name: fullName(stream),
+    request() {
       const suffix = type.value === "time" ? "ms" : "bytes";
-      const [low, high] = [least, most].map((input) => (input.valueAsNumber || 0) * Number(unit.value));
+      const [low = 0, high = 0] = [least, most].map((input) => (input.valueAsNumber || 0) * Number(unit.value));
+      if (!least.disabled && Math.max(low, high) > Number.MAX_SAFE_INTEGER)
+        throw new Error("That amount is too large. Leave the field empty for no limit.");
       if (!least.disabled && !low && !high) throw new Error("Say how much the stream keeps.");
       const bounds = { [`keep_at_least_${suffix}`]: low, [`keep_at_most_${suffix}`]: high };
-      await api.updatePolicies(stream, { retention: { type: type.value, ...(!least.disabled && bounds) } });
-      return `Changed the retention of ${fullName(stream)}.`;
+      return api.updatePolicies(stream, { retention: { type: type.value, ...(!least.disabled && bounds) } });
     },
+    done: () => `Changed the retention of ${fullName(stream)}.`,
   });
 }

@@ -4,20 +4,38 @@
 
 import { api, type SchemaVersion, type SubjectName } from "./api";
 import { decode } from "./decode";
+import { checkbox, reviewChange } from "./dialog";
 import { type Child, h, render } from "./dom";
 import { counted } from "./format";
 import { statusOf } from "./http";
+import { permissionsOn } from "./permissions";
 import { poll } from "./poll";
-import { badge, empty, loading, problem } from "./widgets";
+import { badge, button, empty, loading, problem } from "./widgets";
 
 const TYPE_NAMES = { AVRO: "Avro", PROTOBUF: "Protobuf", JSON: "JSON Schema" };
+
+function deleteSubject({ scope, subject }: SubjectName): void {
+  const permanent = checkbox("permanent");
+  const name = `${scope}/${subject}`;
+  reviewChange({
+    title: `Delete the subject ${name}?`,
+    content: h("label", { class: "choice" }, permanent, "Permanently: its events no longer decode"),
+    verb: "Delete subject",
+    name,
+    request: () => api.deleteSubject({ scope, subject }, permanent.checked),
+    done: () => `Deleted the subject ${name}.`,
+  });
+}
 
 /** `advice` appears if the subject does not exist. */
 export function schemaPanel(signal: AbortSignal, name: SubjectName, advice: Child): HTMLElement {
   const content = loading();
   const select = h("select", { name: "version" });
   const about = h("div", { class: "tools" });
-  const bar = h("div", { class: "bar", hidden: true }, about, h("label", { class: "choice" }, "Version", select));
+  const remove = button("Delete subject", () => deleteSubject(name));
+  const tools = h("div", { class: "tools" }, h("label", { class: "choice" }, "Version", select), remove);
+  const bar = h("div", { class: "bar", hidden: true }, about, tools);
+  const permissions = permissionsOn(name.scope, { subject: name.subject });
   let chosen: number | undefined;
 
   function show(versions: number[], compatibility: string, one: SchemaVersion): void {
@@ -40,6 +58,7 @@ export function schemaPanel(signal: AbortSignal, name: SubjectName, advice: Chil
     everyMs: 5000,
     async load() {
       const versions = await api.schemaVersions(name);
+      remove.hidden = !(await permissions()).change;
       const version = versions.find((number) => number === chosen) ?? "latest";
       return [versions, await api.compatibility(name), await api.schema(name, version)] as const;
     },

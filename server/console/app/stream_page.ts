@@ -22,15 +22,15 @@ import { byteRate, bytes, count, counted, duration, keyRange, short } from "./fo
 import { heatLoader, sum, totalOf } from "./heat";
 import { statusOf } from "./http";
 import { type KafkaLag, kafkaGroupsCard, worstKafkaLag } from "./kafka_groups";
-import { groupsPanel, lagChart, lagOf, lagSamples, stateBadge, throughputChart } from "./panels";
-import { permissionsOn } from "./permissions";
+import { bytesOrDash, groupsPanel, lagChart, lagOf, lagSamples, stateBadge, throughputChart } from "./panels";
+import { isAdministrator, permissionsOn } from "./permissions";
 import { changeRetention, changeScaling } from "./policy_actions";
 import { poll } from "./poll";
 import { type Page, remember, remembered, scopeLink } from "./route";
 import { schemaPanel } from "./schema_panel";
 import { SegmentChoice } from "./segment_choice";
 import { SegmentMap } from "./segment_map";
-import { topicPanels } from "./topic_panels";
+import { hotPartitions, topicPanels } from "./topic_panels";
 import { badge, button, type Column, card, empty, loading, pagedTable, problem, tagList, tile } from "./widgets";
 
 const SEGMENT_COLUMNS: Column<Segment>[] = [
@@ -51,12 +51,16 @@ const SEGMENT_COLUMNS: Column<Segment>[] = [
   },
 ];
 
+const cleanupOf = (stream: Stream) => stream.topic?.settings["cleanup.policy"] ?? "delete";
+const scales = (stream: Stream) => !cleanupOf(stream).includes("compact");
+
+/** A mirror follows its source. */
 const changeButton = (stream: Stream, label: string, change: (stream: Stream) => void) =>
-  stream.state === "active" && stream.may?.change && button(label, () => change(stream));
+  stream.state === "active" && !stream.copy_of && stream.may?.change && button(label, () => change(stream));
 
 function scalingTile(stream: Stream): HTMLElement {
   const { scaling } = stream;
-  const change = changeButton(stream, "Change scaling", changeScaling);
+  const change = scales(stream) && changeButton(stream, "Change scaling", changeScaling);
   if (scaling.type === "fixed") return tile("Scaling", "Manual", "", change);
   const rate = scaling.target_rate ?? 0;
   const target = scaling.type === "kib" ? byteRate(rate * 1024) : `${short(rate)} events/s`;
@@ -73,8 +77,8 @@ const TOPIC_LIMITS: [setting: string, spell: (amount: number) => string, meaning
 
 function retentionTile(stream: Stream): HTMLElement {
   const { retention } = stream;
-  const cleanup = stream.topic?.settings["cleanup.policy"];
-  if (cleanup?.includes("compact"))
+  const cleanup = cleanupOf(stream);
+  if (cleanup.includes("compact"))
     return tile(
       "Retention",
       "Compact",
@@ -110,20 +114,6 @@ function sizeTile({ topic, state, segments, epoch, min_segments }: Stream): HTML
     isKnown ? count(offsets) : "–",
     topic.scale_waits ? "a scale waits for a Kafka transaction" : where,
   );
-}
-
-/** The server counts dead bytes for whole containers, which other streams share. */
-function storageTile(storage: Storage | undefined): HTMLElement {
-  if (!storage) return tile("Stored", "–");
-  const dead = storage.truncated ? storage.container_dead_bytes : 0;
-  // Streams share their containers' objects, so only the containers have a compressed size.
-  const written = storage.container_live_bytes + storage.container_dead_bytes;
-  const stored = storage.container_stored_bytes;
-  const notes = [
-    stored < written && `its containers compress ${bytes(written)} to ${bytes(stored)}`,
-    dead > 0 && `up to ${bytes(dead)} more to be freed`,
-  ];
-  return tile("Stored", bytes(storage.live_bytes), notes.filter(Boolean).join("; "));
 }
 
 type Tab = [name: string, label: string, open: (signal: AbortSignal) => Node];
@@ -185,8 +175,9 @@ export function streamPage(signal: AbortSignal, name: StreamName): Page {
     if (!stream) return;
     const worst = worstLag();
     const hot = stream.segments.find((one) => one.hot);
-    const readers =
-      groups && (worst === undefined ? "no groups" : `worst of ${counted(groups.groups.length, "group")}`);
+    const [hotPartition] = hotPartitions(stream);
+    const none = isAdministrator() ? "no groups" : "other users' groups may be hidden";
+    const readers = groups && (worst === undefined ? none : `worst of ${counted(groups.groups.length, "group")}`);
     const lagTile = kafka?.groups
       ? tile(
           "Lag in records",
@@ -208,12 +199,12 @@ export function streamPage(signal: AbortSignal, name: StreamName): Page {
         "Events/s",
         short(rates?.events_per_second ?? 0),
         byteRate(rates?.bytes_per_second ?? 0),
-        hot && `segment ${segmentName(hot.id)} is hot`,
+        hot && `${hotPartition ? `partition ${hotPartition.partition}` : `segment ${segmentName(hot.id)}`} is hot`,
       ),
       lagTile,
       scalingTile(stream),
       retentionTile(stream),
-      storageTile(storage),
+      tile("Stored", bytesOrDash(storage?.live_bytes), "before compression"),
     );
   }
 
@@ -238,6 +229,7 @@ export function streamPage(signal: AbortSignal, name: StreamName): Page {
       showTiles();
     },
   });
+  const latest = () => ({ head: storage?.head, partitions: stream?.topic?.partitions.length });
   const segmentChoice = new SegmentChoice();
   const subject = {
     scope: name.scope,
@@ -272,7 +264,7 @@ export function streamPage(signal: AbortSignal, name: StreamName): Page {
     const all: (Tab | undefined)[] = [
       own && ["partitions", "Partitions", () => framed(own.partitions())],
       ["load", "Load", () => h("div", { class: "page" }, map.element, charts)],
-      ["events", "Events", (shown) => framed(eventsPanel(shown, now, segmentChoice, write))],
+      ["events", "Events", (shown) => framed(eventsPanel(shown, now, segmentChoice, write, latest))],
       ["segments", "Segments", () => framed(segments)],
       ["groups", own ? "Groups" : "Reader groups", (shown) => h("div", { class: "page" }, groupCards(shown))],
       own && ["settings", "Settings", () => framed(own.settings())],
@@ -330,8 +322,8 @@ export function streamPage(signal: AbortSignal, name: StreamName): Page {
       render(
         actions,
         reply.may.change && [
-          isActive && button("Scale", () => scaleStream(reply)),
-          button("Truncate", () => truncateStream(reply)),
+          scales(reply) && changeButton(reply, "Scale", scaleStream),
+          isActive && cleanupOf(reply).includes("delete") && button("Truncate", () => truncateStream(reply)),
           isActive && button("Seal", () => sealStream(reply)),
           button("Delete", () => deleteStream(reply)),
         ],

@@ -3,7 +3,7 @@
 // The parts of a stream's page that only a topic has: its partitions and its settings.
 
 import { api, fullName, type Partition, type Stream, type TopicDetails } from "./api";
-import { confirmChange, field, numberInput, textInput } from "./dialog";
+import { field, numberInput, reviewChange, textInput } from "./dialog";
 import { h, render } from "./dom";
 import { bytes, count, counted, duration } from "./format";
 import { poll } from "./poll";
@@ -14,33 +14,25 @@ export const PARTITIONS_MAX = 4096;
 
 function addPartitions(stream: Stream, present: number): void {
   const total = numberInput("partitions", present + 1, PARTITIONS_MAX);
-  confirmChange({
+  reviewChange({
     title: `Add partitions to ${fullName(stream)}?`,
     content: field("New total", total, "It can never fall. Keys move, which breaks their order for Kafka's clients."),
     verb: "Add partitions",
-    typeToConfirm: fullName(stream),
-    async apply() {
-      await api.setPartitions(stream, total.valueAsNumber);
-      return `${fullName(stream)} has ${counted(total.valueAsNumber, "partition")}.`;
-    },
+    name: fullName(stream),
+    request: () => api.setPartitions(stream, total.valueAsNumber),
+    done: () => `${fullName(stream)} has ${counted(total.valueAsNumber, "partition")}.`,
   });
 }
 
 function changeSetting(stream: Stream, setting: string): void {
   const value = textInput("value", { value: stream.topic?.settings[setting] ?? "", required: false });
-  const deletes = /retention|cleanup|compaction/.test(setting);
-  confirmChange({
+  reviewChange({
     title: `Change a setting of ${fullName(stream)}`,
-    content: [
-      deletes && h("p", {}, "This setting can make the server delete records permanently."),
-      field(setting, value, "Leave it empty for the default."),
-    ],
+    content: field(setting, value, "Leave it empty for the default."),
     verb: "Save setting",
-    typeToConfirm: deletes ? fullName(stream) : undefined,
-    async apply() {
-      await api.changeSettings(stream, { [setting]: value.value.trim() || null });
-      return `Changed ${setting}.`;
-    },
+    name: fullName(stream),
+    request: () => api.changeSettings(stream, { [setting]: value.value.trim() || null }),
+    done: () => `Changed ${setting}.`,
   });
 }
 
@@ -57,14 +49,26 @@ const inParts = (text: string) =>
     text.split(/(?<=[a-z][.,])/).map((part) => [part, h("wbr")]),
   );
 
+export const hotPartitions = ({ topic, segments }: Stream) =>
+  segments
+    .filter((one) => one.hot)
+    .flatMap((one) => topic?.partitions.find((its) => its.min_key <= one.min_key && one.max_key <= its.max_key) ?? []);
+
 export function topicPanels(signal: AbortSignal, first: Stream) {
   let stream = first;
+  let hot: Partition[] = [];
   let details: TopicDetails = { nodes: [], defaults: {} };
   const [list, tools, settings, trouble] = [h("div"), h("div", { class: "bar" }), h("div"), h("div")];
   const offset = (value: number | null) => (value === null ? "–" : count(value));
   const events = `${streamLink(stream.scope, stream.stream)}?tab=events&start=offset&partition=`;
   const columns: Column<Partition>[] = [
-    { title: "Partition", cell: (one) => h("a", { href: events + one.partition }, `Partition ${one.partition}`) },
+    {
+      title: "Partition",
+      cell: (one) => [
+        h("a", { href: events + one.partition }, `Partition ${one.partition}`),
+        hot.includes(one) && [" ", badge("hot", "warn")],
+      ],
+    },
     { title: "Node", cell: (one) => details.nodes[one.partition] ?? "–", class: "minor" },
     { title: "First offset", cell: (one) => offset(one.start_offset), class: "number" },
     { title: "Next offset", cell: (one) => offset(one.end_offset), class: "number" },
@@ -79,6 +83,7 @@ export function topicPanels(signal: AbortSignal, first: Stream) {
     if (!topic) return;
     const mayChange = now.state === "active" && now.may?.change;
     const total = topic.partitions.length;
+    hot = hotPartitions(now);
     showPartitions(topic.partitions);
     render(
       tools,

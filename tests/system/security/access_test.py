@@ -252,7 +252,7 @@ class RoutesTest(AccessCase):
             "resetGroup": {"to": "head"},
         }
         names = {"scope": "empty" if name == "deleteScope" else SCOPE, "stream": "orders", "group": "printers"}
-        names |= {"table": "prices", "bookmark": "printers"}
+        names |= {"table": "prices", "bookmark": "printers", "subject": "orders-value"}
         values = {key: value for key, value in names.items() if f"{{{key}}}" in OPERATIONS[name].path}
         query = {"from": 0, "to": 1} if "Scaling" in name else {"segment": 0, "offset": 0} if name == "getEvent" else {}
         query |= {"at": "0:0"} if name == "getEventTimes" else {}
@@ -289,6 +289,7 @@ class RoutesTest(AccessCase):
         self.admin("group", "create", f"{SCOPE}/printers", "orders")
         self.admin("table", "create", f"{SCOPE}/prices")
         self.admin("read", f"{SCOPE}/orders", "--bookmark", "printers")
+        self.admin("schema", "register", f"{SCOPE}/orders", "-", "--type", "avro", stdin=b'"long"')
 
         wrong_callers = self.wrong_callers()
         self.revoke("leaver")

@@ -56,6 +56,16 @@ class InBrowser:
         self.addCleanup(browser.driver.get, "about:blank")
         self.addCleanup(lambda: self.assertEqual(browser.script_errors(), []))
 
+    def preview(self):
+        """Waits for the server's answer to the dialog's present values."""
+        browser.wait(lambda: browser.count("#effects:not([aria-busy])"), "the dialog's preview")
+        return browser.text("#effects")
+
+    def confirm(self, name):
+        self.preview()
+        browser.fill(confirmation=name + Keys.ENTER)
+        browser.wait(lambda: browser.count("dialog") == 0, "the dialog to close")
+
     def check_accessibility(self):
         self.assertEqual(browser.accessibility_problems(), [])
 
@@ -202,7 +212,22 @@ class ConsoleTest(InBrowser, ShellTest):
         browser.click("Events")
         browser.see("Write an event")
         self.lines("stream", "seal", "s/t")
-        browser.wait(lambda: "Write an event" not in browser.text(), "no button")
+        browser.wait(lambda: not re.search("Write an event|Truncate", browser.text()), "no button")
+
+    def test_a_hot_partition_is_marked_and_a_missing_one_is_named(self):
+        self.lines("stream", "create", "s/p", "--partitions", "3")
+        load = Load(self.start("write", "s/p", "--key", "k", stdin=subprocess.PIPE, bufsize=0), 500)
+        load.start()
+        try:
+            self.visit("console/#/streams/s/p")
+            hot = browser.wait(lambda: re.search(r"Partition (\d) hot", browser.text("[role=tabpanel]")), "a mark")[1]
+            browser.see(f"partition {hot} is hot", ".tiles")
+            browser.screenshot("hot-partition")
+        finally:
+            load.end()
+        browser.click("Events")
+        browser.fill(start="From an offset on", partition="7")
+        browser.see("The topic has 3 partitions", ".events")
 
     def test_a_topic_fits_a_phone_and_explains_a_missing_key(self):
         self.lines("stream", "create", "s/c", "--partitions", "1", "--set", "cleanup.policy=compact")
@@ -264,14 +289,60 @@ class ConsoleTest(InBrowser, ShellTest):
                 browser.script(f"location.hash = '#/{page}'")
                 browser.see(name, "h1")
                 browser.click(action)
-                browser.fill(**fields, confirmation=name)
                 browser.script(
                     "for (const one of document.querySelectorAll('dialog [name=time]')) one.value = '2999-01-01T00:00'"
                 )
+                browser.fill(**fields)
+                self.preview()
                 new = self.write(1, stream)
-                browser.press(Keys.ENTER)
-                browser.wait(lambda: browser.count("dialog") == 0, "the dialog to close")
+                self.confirm(name)
                 self.assertEqual(self.lines(*rest.split()), new)
+
+    def test_a_dialog_names_the_readers_and_spares_a_new_stream_of_the_same_name(self):
+        self.lines("group", "create", "s/billing", "t")
+        self.write(5)
+        self.visit("console/#/streams/s/t?tab=events")
+        browser.wait(lambda: browser.count(".events .line") == 5, "the events")
+        browser.click("Truncate")
+        self.assertIn("s/billing", self.preview())
+        browser.screenshot("console-truncate")
+        browser.click("Cancel")
+        self.lines("stream", "truncate", "s/t", "--at", "tail")
+        browser.see("No events", ".events")
+
+        browser.click("Delete")
+        self.assertIn("s/billing", self.preview())
+        self.check_accessibility()
+        self.check_phone("console-phone-delete")
+        self.lines("stream", "delete", "s/t", "--seal")
+        self.lines("stream", "create", "s/t")
+        new = self.write(1)
+        browser.fill(confirmation="s/t" + Keys.ENTER)
+        browser.see("preview", "dialog [role=alert]")
+        self.preview()
+        browser.screenshot("console-delete-changed")
+        self.assertFalse(browser.control("Delete stream").is_enabled())
+        self.assertEqual(self.lines("read", "s/t"), new)
+
+    def test_a_scope_goes_with_the_subjects_that_its_dialog_names(self):
+        for stream in ("s/t", "s/other"):
+            self.lines("schema", "register", stream, "-", "--type", "avro", stdin=b'"long"')
+        self.lines("stream", "delete", "s/t", "--seal")
+        self.visit("console/#/schemas/s/other-value")
+        browser.click("Delete subject")
+        self.preview()
+        browser.screenshot("console-delete-subject")
+        browser.click("Delete subject")
+        browser.see("No schema")
+        browser.script("location.hash = '#/streams/s'")
+        browser.click("Delete scope")
+        self.assertIn("not empty", self.preview())
+        browser.screenshot("console-scope-refused")
+        browser.find("//input[@name='recursive']").click()
+        self.assertIn("t-value", self.preview())
+        browser.screenshot("console-delete-scope")
+        self.confirm("s")
+        self.assertEqual(self.lines("scope", "list"), [])
 
     def test_a_bookmark_shows_its_lag_and_is_deleted(self):
         self.lines("read", "s/t", "--bookmark", "archiver")
@@ -280,8 +351,7 @@ class ConsoleTest(InBrowser, ShellTest):
         browser.wait(lambda: re.search(r"s/archiver\ts/t\t.*\t2 KiB", browser.text("main")), "the bookmark's lag")
         self.check_accessibility()
         browser.click("Delete")
-        browser.fill(confirmation="s/archiver")
-        browser.click("Delete bookmark")
+        self.confirm("s/archiver")
         browser.wait(lambda: not self.json("bookmark", "list")["bookmarks"], "the deletion")
 
     def test_a_group_is_reset_and_deleted_and_policies_change(self):
@@ -297,17 +367,20 @@ class ConsoleTest(InBrowser, ShellTest):
         browser.see("<b>billing", "main .bar")
         self.lines("stream", "scale", "s/t", "--split", "0.0")
         browser.click("Change scaling")
+        self.preview()
         browser.click("Save scaling")
         browser.see("Changed the scaling")
         browser.click("Change retention")
-        browser.fill(retention="By age", least="237", unit="seconds", confirmation="s/t")
+        browser.fill(retention="By age", least="237", unit="seconds")
+        self.assertIn("s/other", self.preview())
         self.check_accessibility()
         browser.screenshot("console-retention")
-        browser.click("Save retention")
+        self.confirm("s/t")
         browser.see("3\u00a0min 57\u00a0s", ".tiles")
         self.assertEqual(len(self.json("stream", "describe", "s/t")["segments"]), 3)
         browser.click("Change scaling")
         browser.fill(scaling="Automatic, by events per second", target="70")
+        self.preview()
         browser.click("Save scaling")
         browser.see("70 events/s per segment", ".tiles")
         self.assertEqual(self.json("stream", "describe", "s/t")["retention"]["keep_at_least_ms"], 237_000)
@@ -326,9 +399,12 @@ class ConsoleTest(InBrowser, ShellTest):
             )
             self.assertGreater(line.get_attribute("d").count(","), 3)
         browser.click("Resume")
-        for to, unread in (("The tail: skip all unread events", "0 B"), ("A time", "2 KiB")):
+        for to, unread, skips in (("The tail: skip all unread events", "0 B", True), ("A time", "2 KiB", False)):
             browser.click("Reset")
-            browser.fill(to=to, confirmation="s/g")
+            browser.fill(to=to)
+            self.preview()
+            if skips:
+                browser.fill(confirmation="s/g")
             browser.screenshot("console-reset")
             browser.click("Reset group")
             browser.see(f"Lag\n{unread}", ".tiles")
@@ -337,7 +413,7 @@ class ConsoleTest(InBrowser, ShellTest):
         browser.wait(lambda: browser.script(uncut), "tables that fit a phone")
         browser.resize(DESKTOP)
         browser.click("Delete")
-        browser.fill(confirmation="s/g" + Keys.ENTER)
+        self.confirm("s/g")
         browser.see("s/other")
         self.assertEqual(rest("searchGroups")["total"], 1)
         browser.fill(search="nothing")
@@ -491,6 +567,7 @@ class ConsoleTest(InBrowser, ShellTest):
 
         browser.click("Events")
         browser.click("Truncate")
+        self.preview()
         browser.fill(confirmation="s/other")
         self.assertFalse(browser.control("Truncate stream").is_enabled())
         browser.press(Keys.ENTER, Keys.ESCAPE)
@@ -499,9 +576,7 @@ class ConsoleTest(InBrowser, ShellTest):
         self.assertEqual(self.cli("read", "s/t").out.count(b"\n"), len(events))
         for action, report in (("Truncate", "No events"), ("Seal", "sealed"), ("Delete", "No streams yet")):
             browser.click(action)
-            browser.fill(confirmation="s/t")
-            browser.press(Keys.ENTER)
-            browser.wait(lambda: browser.count("dialog") == 0, "the dialog to close")
+            self.confirm("s/t")
             browser.see(report, "main")
         self.assertEqual(self.lines("stream", "list", "s"), [])
 
@@ -649,6 +724,7 @@ class TopicsTest(InBrowser, KafkaCase):
         self.look("topic-create")
         browser.click("Create topic")
         browser.see("Compact", ".tiles")
+        self.assertNotRegex(browser.text("main"), "Truncate|Scale")
         self.produce("last_seen", 2, range(90))
         self.cli("storage", "erase")
         self.assertEqual({one["length"] - one["start_offset"] for one in self.described()["segments"]}, {0})
@@ -661,10 +737,11 @@ class TopicsTest(InBrowser, KafkaCase):
 
         browser.click("Settings")
         browser.wait(lambda: browser.find("//tr[td='delete.retention.ms']//button").click() or True, "the setting")
-        browser.fill(value="<b>", confirmation="kafka/last_seen" + Keys.ENTER)
-        browser.see("'<b>'", "dialog [role=alert]")
+        browser.fill(value="<b>")
+        self.assertIn("'<b>'", self.preview())
         self.look("topic-setting")
-        browser.fill(value="7200000" + Keys.ENTER)
+        browser.fill(value="7200000")
+        self.confirm("kafka/last_seen")
         browser.see("2\u00a0h", "[role=tabpanel]")
         self.look("topic-settings")
         self.assertEqual(
@@ -672,10 +749,10 @@ class TopicsTest(InBrowser, KafkaCase):
         )
         browser.click("Partitions")
         browser.click("Add partitions")
-        browser.fill(confirmation="kafka/last_seen" + Keys.ENTER)
-        browser.see("would keep its old value", "dialog [role=alert]")
+        self.assertIn("would keep its old value", self.preview())
         self.cli("stream", "update", "kafka/last_seen", "--set", "cleanup.policy=delete")
-        browser.fill(confirmation="kafka/last_seen" + Keys.ENTER)
+        browser.click("Check again")
+        self.confirm("kafka/last_seen")
         browser.see("Partition 3")
         browser.click("Settings")
         browser.see("no effect without compact", "[role=tabpanel]")
@@ -726,7 +803,7 @@ class TopicsTest(InBrowser, KafkaCase):
         browser.click("Cancel")
         browser.click("dead")
         browser.click("Delete")
-        browser.see("It takes the dead letters of kafka/mail")
+        self.assertIn("kafka/mail, for its dead letters", self.preview())
 
 
 class DefaultPortsTest(InBrowser, SystemTest):
@@ -781,6 +858,8 @@ class LoginTest(InBrowser, SecureTest):
 
         browser.click("Events")
         browser.see("Follow")
+        browser.see("groups may be hidden", ".tiles")
+        self.assertNotIn("Write some", browser.text())
         self.assertNotRegex(browser.text("main"), "Seal|Truncate|Delete|Change|Write an event")
         browser.screenshot("reader")
         self.assertEqual(browser.script("return [localStorage.length, document.cookie]"), [0, ""])
@@ -802,13 +881,15 @@ class LoginTest(InBrowser, SecureTest):
             "stream create s/u",
             "group create s/theirs t",
             "group create s/hidden u",
+            "read s/t --bookmark archiver",
         ):
             self.done(self.secrets.run(server.controller, *command.split()))
         self.done(self.secrets.run(server.controller, "group", "create", "s/own", "t", user="ann"))
         self.visit(f"https://{server.http}/console/#/groups")
         browser.fill(user="ann", password=self.secrets.passwords["ann"] + Keys.ENTER)
         browser.see("s/theirs")
-        self.assertNotIn("hidden", browser.text())
+        browser.see("s/archiver")
+        self.assertNotRegex(browser.text(), "hidden|Delete")
         for group, buttons in (("theirs", 0), ("own", 2)):
             browser.click("Groups")
             browser.click(f"s/{group}")

@@ -137,7 +137,9 @@ class OperationsTest(RestCase):
         self.assertEqual(found, [{"partition": filled, "offset": 0}, None, None])
         self.assertIn("partition", self.refusal(400, "readPage", record=1, **topic))
         self.assertIn("only a topic", self.refusal(400, "readPage", partition=0, **ORDERS))
-        self.cli("scope", "delete", "k", "--recursive")
+        self.rest("removeSubject", None, 204, scope="k", subject="a_b-value")
+        self.refusal(404, "removeSubject", scope="k", subject="a_b-value")
+        self.rest("deleteScope", None, 204, scope="k", recursive="true")
 
     def check_configurations(self):
         rest = self.rest
@@ -152,6 +154,7 @@ class OperationsTest(RestCase):
         period = {"type": "LIMITED_DAYS", "value": 0, "timeBasedRetention": {"days": 1, "hours": 2, "minutes": 3}}
         same = {"scalingPolicy": by_rate, "timestampAggregationTimeout": 7000, "rolloverSizeBytes": 4096}
         made = self.create("Clicks", retentionPolicy=period | {"maxValue": 2}, streamTags=["a b", "<é>"], **same)
+        period |= {"maxValue": 2, "maxTimeBasedRetention": {"days": 2, "hours": 0, "minutes": 0}}
         shown = {"scopeName": "shop", "streamName": "Clicks", "retentionPolicy": period, "tags": ["a b", "<é>"]}
         self.assertEqual(made, shown | same)
         self.assertEqual(rest("getStream", scope="shop", stream="Clicks"), made)
@@ -368,6 +371,121 @@ class OperationsTest(RestCase):
         for route in ("getNewestEvents", "getOlderEvents"):
             page = self.rest(route, scope="shop", stream="bulk", limit=100, max_bytes=8)
             self.assertEqual(data_of(page), [event[:8] for event in events[:-101:-1]])
+
+
+class ChangesTest(RestCase):
+    def test_a_get_and_a_put_change_nothing(self):
+        self.start()
+        rest, scope = self.rest, {"scope": "shop"}
+        streams = {
+            "sized": "--keep-at-least 1500KiB --keep-at-most 2500KiB",
+            "tiny": "--keep-at-most 5KiB --target-rate 5events/s --writer-timeout 1500ms",
+            "aged": "--keep-at-least 90500ms --keep-at-most 9223372036854775807ms",
+            "topic": "--partitions 2 --set retention.ms=30001 --set millrace.retention.max.bytes=77777",
+            "shares": "--partitions 3 --set retention.bytes=1000001",
+            "compact": "--partitions 2 --set cleanup.policy=compact",
+        }
+        for name, options in streams.items():
+            self.cli("stream", "create", f"shop/{name}", *options.split())
+        rest("scaleStream", {"seal": [0], "ranges": [[0, 0.5], [0.5, 1]]}, **ORDERS)
+        subjects = {"plain": None, "level": {"compatibility": "NONE"}, "normal": {"normalize": True}}
+        rest("setScopeCompatibility", {"normalize": False}, **scope)
+        for subject, own in subjects.items():
+            rest("registerSchema", {"schema": '"long"'}, subject=subject, **scope)
+            if own:
+                rest("setSubjectCompatibility", own, subject=subject, **scope)
+        rest("setSubjectMode", {"mode": "READONLY"}, subject="level", **scope)
+
+        def state():
+            described = [rest("describeStream", stream=name, **scope) for name in (*streams, "orders")]
+            return described, [rest.ask(get, **names).body for get, _, names in pairs], rest("searchSubjects")
+
+        gets = {each.path: name for name, each in OPERATIONS.items() if each.method == "GET"}
+        objects = {"stream": (*streams, "orders"), "subject": subjects}
+        pairs = []
+        for put, (method, path, _) in OPERATIONS.items():
+            if method == "PUT" and path in gets:
+                kind = next((kind for kind in objects if f"{{{kind}}}" in path), None)
+                pairs += [(gets[path], put, scope | ({kind: one} if kind else {})) for one in objects.get(kind, [0])]
+        self.assertEqual(len({put for _, put, _ in pairs}), 5)
+        before = state()
+        for get, put, names in pairs:
+            if (reply := rest.ask(get, **names)).status == 200:
+                rest(put, reply.body, **names)
+        self.assertEqual(state(), before)
+
+        # Another field may change meanwhile.
+        sized = rest("getStream", stream="sized", **scope)
+        rest("updateStream", sized | {"tags": ["new"]}, stream="sized", **scope)
+        self.assertEqual(state()[0], before[0])
+
+    def test_a_dry_run_changes_nothing_and_its_token_binds_the_change(self):
+        self.start()
+        rest, group, topic = self.rest, {"scope": "shop", "group": "billing"}, {"scope": "shop", "stream": "topic"}
+        rest("createTopic", {"name": "topic", "partitions": 1}, scope="shop")
+        rest("registerSchema", {"schema": '"long"'}, scope="shop", subject="x")
+        self.cli("group", "create", "shop/billing", "orders")
+        self.cli("group", "create", "shop/mail", "topic", "--share")
+        self.cli("read", "shop/orders", "--bookmark", "mark")
+        for stream in ("orders", "topic"):
+            self.write([b"old"], stream)
+        brief = {"retention": {"type": "time", "keep_at_least_ms": 1}}
+        queue = {"scope": "shop", "group": "mail"}
+        requests = (
+            ("createScope", {"scopeName": "new"}, {}, False),
+            ("createStream", {"streamName": "new", "scalingPolicy": FIXED}, {"scope": "shop"}, False),
+            ("createTopic", {"name": "new", "partitions": 1}, {"scope": "shop"}, False),
+            ("scaleStream", {"seal": [0], "ranges": [[0, 0.5], [0.5, 1]]}, ORDERS, False),
+            ("updateStream", {"scalingPolicy": FIXED, "tags": ["new"]}, ORDERS, False),
+            ("retryRecords", {}, {"scope": "shop", "id": "mail"}, False),
+            ("updatePolicies", brief, ORDERS, True),
+            ("updatePolicies", brief, topic, True),
+            ("changeTopicSettings", {"settings": {"retention.ms": 1}}, topic, True),
+            ("setPartitions", {"partitions": 2}, topic, True),
+            ("truncateStream", {"at": "tail"}, ORDERS, True),
+            ("updateStreamState", {"streamState": "SEALED"}, ORDERS, True),
+            ("resetGroup", {"to": "tail"}, group, True),
+            ("resetKafkaGroup", {"to": "tail"}, queue, True),
+            ("deleteKafkaGroup", None, queue, True),
+            ("deleteReaderGroup", None, group, True),
+            ("deleteBookmark", None, {"scope": "shop", "bookmark": "mark"}, True),
+            ("removeSubject", None, {"scope": "shop", "subject": "x"}, True),
+            ("deleteStream", None, ORDERS | {"seal": "true"}, True),
+            ("deleteScope", None, {"scope": "shop", "recursive": "true"}, True),
+        )
+
+        def state():
+            lists = ("listScopes", "searchGroups", "searchBookmarks", "searchSubjects")
+            streams = [rest("describeStream", **one) for one in (ORDERS, topic)]
+            return streams, rest("listStreams", scope="shop"), self.cli("export", "shop"), list(map(rest, lists))
+
+        before = state()
+        for name, body, values, has_loss in requests:
+            with self.subTest(name):
+                preview = rest(name, body, 202, dry_run="true", **values)
+                self.assertEqual(preview["has_loss"], has_loss, preview)
+        self.assertEqual(state(), before)
+        self.assertEqual(rest("getKafkaGroup", **queue)["lag_records"], 1)
+        self.assertIn("not sealed", self.refusal(412, "deleteStream", dry_run="true", **ORDERS))
+        self.assertEqual(rest.send("DELETE", "/registry/shop/subjects/x?dry_run=true").status, 400)
+
+        preview = rest("truncateStream", {"at": "tail"}, 202, dry_run="true", **ORDERS)
+        self.assertIn("shop/billing", "".join(preview["effects"]))
+        self.write([b"new"])
+        self.refusal(400, "truncateStream", {"at": "tail"}, confirm="", **ORDERS)
+        self.assertGreaterEqual(rest.ask("deleteStream", seal="true", confirm=preview["confirm"], **ORDERS).status, 400)
+        rest("truncateStream", {"at": "tail", "confirm": preview["confirm"]}, 200, **ORDERS)
+        self.assertEqual(self.cli("read", "shop/orders"), b"new\n")
+
+        token = rest("deleteStream", None, 202, dry_run="true", seal="true", **ORDERS)["confirm"]
+        rest("deleteStream", None, 204, seal="true", **ORDERS)
+        self.create("orders")
+        self.refusal(412, "deleteStream", seal="true", confirm=token, **ORDERS)
+        self.assertEqual(rest("describeStream", **ORDERS)["state"], "active")
+
+    def test_an_error_spells_a_group_as_its_user_does(self):
+        self.start()
+        self.assertIn("'shop/web app'", self.refusal(404, "deleteKafkaGroup", scope="shop", group="web app"))
 
 
 class OlderEventsTest(RestCase):
