@@ -6,7 +6,8 @@ add_subdirectory(mirror)
 # It is static, because each shared library slows the start of every command.
 find_library(MILLRACE_YAML libyaml.a REQUIRED)
 millrace_library(cli
-  SOURCES apply/apply.cc apply/apply_plan.cc apply/apply_schemas.cc apply/export.cc apply/scope_file.cc
+  SOURCES apply/apply.cc apply/apply_groups.cc apply/apply_plan.cc apply/apply_queues.cc apply/apply_schemas.cc
+    apply/apply_streams.cc apply/export.cc apply/scope_file.cc apply/server_setup.cc
     apply/yaml_text.cc bench/bench.cc bench/bench_end_to_end.cc bench/bench_latency.cc bench/bench_limits.cc
     bench/bench_read.cc bench/bench_write.cc bench/click_events.cc bench/histogram.cc
     client_login.cc client_profile.cc command.cc command_tree.cc
@@ -38,8 +39,9 @@ millrace_library(cli
   UNOPTIMIZED apply/ commands/ command_tree.cc completion.cc flink/follower.cc help_format.cc reference_page.cc
     render/admin_table.cc render/cluster_status.cc render/epoch_picture.cc render/group_description.cc render/heatmap_
     render/kafka_group_description.cc render/recovery_report.cc render/top_view.cc run.cc settings_options.cc
-  # These handle passwords.
-  EXCEPT commands/flink_command.cc commands/mirror_ commands/secrets_command.cc commands/user_command)
+  # These handle passwords, or every byte of a file.
+  EXCEPT apply/yaml_text.cc commands/flink_command.cc commands/mirror_ commands/secrets_command.cc
+    commands/user_command)
 # A new commit recompiles only one small file.
 set(commit_source ${CMAKE_CURRENT_BINARY_DIR}/commit.cc)
 add_custom_target(millrace_commit BYPRODUCTS ${commit_source}

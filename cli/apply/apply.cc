@@ -8,6 +8,7 @@
 #include "cli/apply/apply_plan.h"
 #include "cli/commands.h"
 #include "cli/terminal.h"
+#include "common/base/error_reasons.h"
 #include "common/base/text.h"
 #include "server/frontend/json_text.h"
 
@@ -15,37 +16,73 @@ namespace millrace::cli {
 namespace {
 
 constexpr int kHasDrift = 3;
+constexpr int kPlansMax = 3;
+
+struct ApplyRun {
+    const CommandLine& line;
+    const Confirmation& confirmation;
+    std::vector<std::string> changes{};
+    std::vector<std::string> effects{};
+    bool has_asked = false;
+    bool is_printed = true;
+
+    void print(const std::string& text) { is_printed = is_printed && report_done(line, text) == kDone; }
+
+    Result<void> confirm(const ApplyPlan& plan) {
+        if (plan.losses.empty()) return ok();
+        effects.insert(effects.end(), plan.losses.begin(), plan.losses.end());
+        const std::string losses = join(plan.losses, "\n");
+        if (!confirmation.is_dry_run && confirmation.asks()) {
+            has_asked = true;
+            std::string question;
+            for (const ApplyPlan::Entry& change : plan.changes) question += change.text + "\n";
+            return ask_to_confirm(question + "\n" + losses + "\nContinue?");
+        }
+        remark(line, losses);
+        // Unlike another command's arguments, a file can ask for a loss by leaving a line out.
+        if (confirmation.is_dry_run || confirmation.is_given) return ok();
+        return refused_change((changes.empty() ? "nothing has changed" : "nothing more has changed") +
+                              std::string{". Add --yes to confirm"});
+    }
+
+    Result<void> carry_out(const ApplyPlan& plan) {
+        MR_TRY_VOID(confirm(plan));
+        for (const ApplyPlan::Entry& change : plan.changes) {
+            for (const auto& step : change.steps) {
+                if (!confirmation.is_dry_run) MR_TRY_VOID(at_place(change.text, step()));
+            }
+            changes.push_back(change.text);
+            if (!line.json()) print(change.text);
+        }
+        return ok();
+    }
+
+    int report(const std::vector<std::string>& kept) {
+        if (line.json()) {
+            print(server::json_text(
+                {{"dry_run", confirmation.is_dry_run}, {"changes", changes}, {"effects", effects}, {"kept", kept}}));
+        } else if (changes.empty() || !kept.empty()) {
+            print(kept.empty() ? "no changes" : join(kept, "\n"));
+        }
+        return !is_printed ? kFailed : confirmation.is_dry_run && !changes.empty() ? kHasDrift : kDone;
+    }
+};
 
 int apply_file(const CommandLine& line, const std::string& path, const Confirmation& confirmation) {
     const auto scopes = read_scope_file(line, path);
     if (!scopes) return fail(line, scopes.error()), kUsage;
     const auto client = connect(line);
     if (!client) return fail_usage(line, client.error());
-    const Result<ApplyPlan> plan = plan_apply(line, **client, *scopes);
-    if (!plan) return fail(line, plan.error()), plan.error().is(ErrorCode::kInvalidArgument) ? kUsage : kFailed;
-
-    std::vector<std::string> changes;
-    for (const ApplyPlan::Change& change : plan->changes) changes.push_back(change.text);
-    const std::string losses = join(plan->losses.lines, "\n");
-    if (plan->losses.has_loss && !confirmation.is_dry_run && confirmation.asks()) {
-        if (const auto agreed = ask_to_confirm(join(changes, "\n") + "\n\n" + losses + "\nContinue?"); !agreed)
-            return fail(line, agreed.error());
-    } else if (plan->losses.has_loss) {
-        remark(line, losses);
-        // Unlike another command's arguments, a file can ask for a loss by leaving a line out.
-        if (!confirmation.is_dry_run && !confirmation.is_given)
-            return fail(line, {ErrorCode::kFailedPrecondition, "nothing has changed. Add --yes to confirm"});
+    ApplyRun run{line, confirmation};
+    for (int plans = 1;; ++plans) {
+        ApplyPlan plan{line, **client, confirmation.is_dry_run};
+        const Result<void> planned = plan_apply(*scopes, plan);
+        const Result<void> done = planned ? run.carry_out(plan) : planned;
+        if (done) return run.report(plan.kept);
+        // Another run may apply the same file at this moment. An answer, however, holds only for the plan that it saw.
+        if (done.error().is(ErrorReason::kChangedSincePreview) && !run.has_asked && plans < kPlansMax) continue;
+        return fail(line, done.error()), !planned && done.error().is(ErrorCode::kInvalidArgument) ? kUsage : kFailed;
     }
-    bool is_printed = true;
-    for (const ApplyPlan::Change& change : plan->changes) {
-        if (const auto made = confirmation.is_dry_run ? ok() : at_place(change.text, change.make()); !made)
-            return fail(line, made.error());
-        if (!line.json() && is_printed) is_printed = report_done(line, change.text) == kDone;
-    }
-    const std::string json = server::json_text(
-        {{"dry_run", confirmation.is_dry_run}, {"changes", changes}, {"effects", plan->losses.lines}});
-    if (line.json() || changes.empty()) is_printed = report_done(line, line.json() ? json : "no changes") == kDone;
-    return !is_printed ? kFailed : confirmation.is_dry_run && !changes.empty() ? kHasDrift : kDone;
 }
 
 }  // namespace
@@ -59,7 +96,7 @@ void add_apply_command(CLI::App& root, CommandLine& line) {
     add_client_options(*command, line);
     command->footer(
         "The command checks the whole file first, and prints one line for each change. It deletes no object and\n"
-        "merges no segments. With --dry-run, the exit code 3 means that the server differs from the file.\n"
+        "merges no segments. With --dry-run, the exit code 3 means that it would make changes.\n"
         "Examples:\n  millrace apply shop.yaml --dry-run\n  millrace apply shop.yaml");
     command->callback([&line, path, confirmation] {
         line.action = [&line, path, confirmation] { return apply_file(line, *path, *confirmation); };

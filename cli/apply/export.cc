@@ -9,12 +9,14 @@
 #include <CLI/CLI.hpp>
 #include <nlohmann/json.hpp>
 
+#include "cli/apply/server_setup.h"
 #include "cli/apply/yaml_text.h"
 #include "cli/commands.h"
-#include "cli/commands/kafka_group.h"
 #include "cli/commands/scope_contents.h"
 #include "cli/commands/stream_policy.h"
+#include "cli/input/table_text.h"
 #include "cli/registry_call.h"
+#include "common/base/utf8.h"
 #include "common/schema/registry_terms.h"
 #include "segmentstore/groups/group_settings.h"
 #include "server/frontend/json_text.h"
@@ -29,9 +31,9 @@ using EntryKeys = nlohmann::ordered_json;
 Result<void> export_schemas(const CommandLine& line, Client& client, const std::string& scope, EntryKeys& file) {
     using Request = records::SchemaRequest;
     MR_TRY(const auto rule, call_registry(line, registry_request(Request::GET_COMPATIBILITY, scope, "")));
-    if (rule.compatibility() != schema::kBackward)
-        file["compatibility"] = schema::compatibility_name(rule.compatibility());
     MR_TRY(const auto subjects, names_in_scope(line, client, scope, "schema"));
+    if (rule.compatibility() != schema::kBackward || !subjects.empty())
+        file["compatibility"] = schema::compatibility_name(rule.compatibility());
     std::map<std::string, records::SchemaReply> lists;
     for (const std::string& subject : subjects) {
         MR_TRY(lists[subject], call_registry(line, registry_request(Request::LIST_VERSIONS, scope, subject)));
@@ -58,29 +60,44 @@ Result<void> export_schemas(const CommandLine& line, Client& client, const std::
     return ok();
 }
 
+// Skips an object that was deleted since the listing. The key is new, so this need not search for it.
+template <class Setup>
+void add_entry(EntryKeys& section, const std::string& key, const std::optional<Setup>& setup) {
+    if (!setup) return;
+    if (section.is_null()) section = EntryKeys::object();
+    section.get_ref<EntryKeys::object_t&>().emplace_back(key, keys_of(*setup));
+}
+
 Result<std::string> export_scope(const CommandLine& line, const std::string& scope) {
     MR_TRY(const auto client, connect(line));
     EntryKeys file{{"scope", scope}, {"streams", {}}, {"topics", {}}, {"groups", {}}, {"queues", {}}, {"tables", {}}};
-    MR_TRY(const auto streams, client->streams().list_streams(scope));
+    ServerStreams server_streams{*client};
+    MR_TRY(const auto streams, server_streams.load(scope));
     for (const std::string& name : streams) {
-        MR_TRY(const StreamDescription stream, client->streams().describe({scope, name}));
-        (stream.topic ? file["topics"][stream.topic->name] : file["streams"][name]) =
-            keys_of(setup_of({scope, name}, stream));
+        MR_TRY(const auto found, server_streams.find({scope, name}));
+        if (!found) continue;
+        const std::string& topic = found->setup.topic;
+        add_entry(file[topic.empty() ? "streams" : "topics"], topic.empty() ? name : topic,
+                  std::optional{found->setup});
     }
     MR_TRY(const auto groups, client->groups().list(scope));
     for (const std::string& name : groups) {
-        MR_TRY(const GroupConfig config, client->groups().configuration({scope, name}));
-        file["groups"][name] = keys_of(GroupSetup{"", {scope, name}, config});
+        MR_TRY(const auto group, find_group(*client, {scope, name}));
+        add_entry(file["groups"], name, group);
     }
     MR_TRY(const auto queues, names_in_scope(line, *client, scope, "queue"));
     for (const std::string& name : queues) {
-        MR_TRY(const records::KafkaGroup group, describe_kafka_group(line, scope + "/" + name));
-        file["queues"][name] = keys_of(setup_of(group));
+        if (!is_utf8(name)) {
+            remark(line, "the file lacks queue " + TableText{}.field(name) + ", because its name is not UTF-8");
+            continue;
+        }
+        MR_TRY(const auto found, find_queue(line, scope, name));
+        if (found) add_entry(file["queues"], name, std::optional{found->setup});
     }
     MR_TRY(const auto tables, client->tables().list(scope));
     for (const std::string& name : tables) {
-        MR_TRY(const auto table, client->tables().open({scope, name}));
-        file["tables"][name] = keys_of(TableSetup{"", {scope, name}, table->config()});
+        MR_TRY(const auto table, find_table(*client, {scope, name}));
+        add_entry(file["tables"], name, table);
     }
     MR_TRY_VOID(export_schemas(line, *client, scope, file));
     for (auto section = file.begin(); section != file.end();)
@@ -89,29 +106,6 @@ Result<std::string> export_scope(const CommandLine& line, const std::string& sco
 }
 
 }  // namespace
-
-StreamSetup setup_of(const StreamName& name, const StreamDescription& stream) {
-    if (!stream.topic) return {"", name, stream.config};
-    const TopicDescription& topic = *stream.topic;
-    StreamSetup setup{"",
-                      name,
-                      stream.config,
-                      topic.name,
-                      static_cast<std::int32_t>(topic.partitions.size()),
-                      topic.kafka_hash ? "kafka" : "millrace",
-                      {topic.settings.begin(), topic.settings.end()}};
-    // A newer server may know more settings, which this version must leave alone.
-    std::erase_if(setup.settings, [](const auto& one) { return find_topic_setting(one.first) == nullptr; });
-    setup.config.retention = {};
-    return setup;
-}
-
-QueueSetup setup_of(const records::KafkaGroup& group) {
-    QueueSetup queue;
-    *queue.creation.mutable_settings() = group.settings();
-    for (const auto& topic : group.topics()) queue.creation.add_topics()->set_name(topic.name());
-    return queue;
-}
 
 EntryKeys keys_of(const StreamSetup& stream) {
     using By = RetentionPolicy::By;
@@ -125,9 +119,9 @@ EntryKeys keys_of(const StreamSetup& stream) {
             std::to_string(scaling.target_rate) + (scaling.by == ScalingPolicy::By::kEvents ? "events/s" : "KiB/s");
         if (scaling.split_max != 2) keys["scale-factor"] = std::max(scaling.split_max, 1);
     }
-    // A longer age would overflow the parser of durations. Java writes the largest number for "no bound".
+    // Java writes the largest number for "no bound".
     const auto add_bound = [&keys](const char* key, std::int64_t amount, By by) {
-        const bool fits = amount > 0 && amount < (by == By::kBytes ? INT64_MAX : INT64_MAX / 1'000'000);
+        const bool fits = amount > 0 && amount < INT64_MAX;
         if (!fits || by == By::kNothing || keys.contains(key)) return false;
         keys[key] = spell_kept(amount, by);
         return true;
@@ -143,7 +137,7 @@ EntryKeys keys_of(const StreamSetup& stream) {
         if (add_bound(key, number_of(settings, limit), by)) settings.erase(limit);
     }
     for (const auto& [name, value] : settings) {
-        if (value != value_of({}, name)) keys["settings"][name] = value;
+        if (value != value_of({}, name)) keys["settings"][name] = value.empty() ? EntryKeys::array() : EntryKeys(value);
     }
     return keys;
 }
@@ -151,9 +145,12 @@ EntryKeys keys_of(const StreamSetup& stream) {
 EntryKeys keys_of(const GroupSetup& group) {
     using enum GroupConfig::Subscription;
     const GroupConfig& config = group.config;
-    EntryKeys keys;
-    for (const GroupStream& one : config.streams)
-        keys["streams"].push_back(one.stream.scope == group.name.scope ? one.stream.stream : one.stream.to_string());
+    EntryKeys keys{{"streams", EntryKeys::array()}};
+    const auto spell = [&](const StreamName& one) {
+        return one.scope == group.name.scope ? one.stream : one.to_string();
+    };
+    for (const GroupStream& one : config.streams) keys["streams"].push_back(spell(one.stream));
+    for (const StreamName& one : group.deleted) keys["deleted"].push_back(spell(one));
     if (config.subscription != kNone)
         keys["subscriber"] = config.subscription == kManualRelease ? EntryKeys("manual") : EntryKeys(true);
     if (config.checkpoint_interval != GroupConfig{}.checkpoint_interval)
@@ -166,6 +163,7 @@ EntryKeys keys_of(const QueueSetup& queue) {
     std::set<std::string> topics;
     for (const auto& topic : queue.creation.topics()) topics.insert(topic.name());
     EntryKeys keys{{"topics", topics}};
+    if (!queue.deleted.empty()) keys["deleted"] = queue.deleted;
     records::KafkaGroupsRequest usual;
     server::make_share_creation(usual);
     std::map<std::string, std::string> settings{queue.creation.settings().begin(), queue.creation.settings().end()};

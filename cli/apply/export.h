@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Turns a server's objects into the entries of a file. `millrace apply` compares two entries by their keys, so whatever
+// Spells the entries of a file. `millrace apply` compares two entries by their keys, so whatever
 // `millrace export` prints has no drift.
 #pragma once
 
@@ -9,9 +9,6 @@
 #include "cli/apply/scope_file.h"
 
 namespace millrace::cli {
-
-StreamSetup setup_of(const StreamName& name, const StreamDescription& stream);
-QueueSetup setup_of(const records::KafkaGroup& group);
 
 // These leave out defaults, and spell equal values alike.
 nlohmann::ordered_json keys_of(const StreamSetup& stream);

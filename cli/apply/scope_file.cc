@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <array>
 #include <filesystem>
+#include <map>
 #include <set>
 
 #include <CLI/CLI.hpp>
@@ -23,6 +24,7 @@
 #include "common/schema/registry_terms.h"
 #include "common/schema/schema_files.h"
 #include "segmentstore/groups/group_settings.h"
+#include "server/frontend/share_creation.h"
 
 namespace millrace::cli {
 namespace {
@@ -52,14 +54,15 @@ Result<void> parse_keys(const YamlNode& entry, CLI::App& options, std::vector<st
     std::vector<std::string> known = others;
     options.set_help_flag();
     for (const std::string& option : option_names(options)) known.push_back(option.substr(2));
-    for (const YamlNode& item : entry.items) {
+    for (const YamlNode& item : entry.items()) {
+        // As in Compose, such a key is a place for anchors.
+        if (item.key.starts_with("x-")) continue;
         if (std::ranges::count(known, item.key) == 0) {
             return item.mistake("unknown key '" + config::shown(item.key) + "'." + config::hint_for(item.key, known) +
                                 " Keys: " + join(known, ", "));
         }
-        if (std::ranges::count(others, item.key) > 0) continue;
+        if (item.is_null() || std::ranges::count(others, item.key) > 0) continue;
         MR_TRY_VOID(item.expect(kScalar));
-        if (item.text.empty()) return item.mistake("'" + item.key + "' has no value");
         std::string text = item.text;
         // CLI11 reads a number with a leading zero as octal.
         if (type_of(*options.get_option("--" + item.key)) == "N") {
@@ -76,17 +79,50 @@ Result<void> parse_keys(const YamlNode& entry, CLI::App& options, std::vector<st
     return ok();
 }
 
-// The items of a list or a mapping of single values.
-Result<std::vector<YamlNode>> scalars_in(const YamlNode& node, YamlNode::Kind kind) {
-    MR_TRY_VOID(node.expect(kind));
-    for (const YamlNode& item : node.items) MR_TRY_VOID(item.expect(kScalar));
-    return node.items;
+Result<std::span<const YamlNode>> names_in(const YamlNode& list) {
+    MR_TRY_VOID(list.expect(kList));
+    for (const YamlNode& item : list.items()) MR_TRY_VOID(item.expect(kScalar));
+    return list.items();
 }
 
+// Returns the settings that are not null, with a list joined by commas. Those in `removable` may have the value ''.
+Result<std::vector<YamlNode>> settings_in(const YamlNode& entry,
+                                          const google::protobuf::Map<std::string, std::string>& removable = {}) {
+    MR_TRY_VOID(entry["settings"].expect(kMapping));
+    std::vector<YamlNode> settings;
+    for (YamlNode one : entry["settings"].items()) {
+        if (one.is_null()) continue;
+        if (one.kind == kList) {
+            MR_TRY(const auto items, names_in(one));
+            for (const YamlNode& item : items) one.text += (one.text.empty() ? "" : ",") + item.text;
+        } else if (one.kind != kScalar || !removable.contains(one.key)) {
+            MR_TRY_VOID(one.expect(kScalar));
+        }
+        settings.push_back(std::move(one));
+    }
+    return settings;
+}
+
+// Takes the words of YAML 1.1 for true and false.
+Result<GroupConfig::Subscription> subscription_in(const YamlNode& entry, bool may_be_manual) {
+    using Subscription = GroupConfig::Subscription;
+    const YamlNode& node = entry["subscriber"];
+    if (node.is_null()) return Subscription::kNone;
+    MR_TRY_VOID(node.expect(kScalar));
+    const std::string word = lower_case(node.text);
+    if (std::ranges::count(split("true yes y on 1", " "), word) > 0) return Subscription::kReleaseAtCheckpoint;
+    if (std::ranges::count(split("false no n off 0", " "), word) > 0) return Subscription::kNone;
+    if (word == "manual" && may_be_manual) return Subscription::kManualRelease;
+    return node.mistake(may_be_manual ? "'subscriber' takes true, false or manual"
+                                      : "'subscriber' takes true or false");
+}
+
+// Collects the documents of one scope.
 struct ScopeReader {
     const CommandLine& line;
     std::filesystem::path directory;
     ScopeSetup scope{};
+    std::set<std::string> objects{};  // such as "stream shop/clicks"
 
     Result<void> read(const YamlNode& document) {
         using Section = std::pair<const char*, Result<void> (ScopeReader::*)(const YamlNode&)>;
@@ -101,13 +137,40 @@ struct ScopeReader {
         std::vector<std::string> others{"compatibility"};
         for (const Section& section : kSections) others.emplace_back(section.first);
         MR_TRY_VOID(parse_keys(document, options, others));
-        if (scope.name.empty()) return document.mistake("the key 'scope' is missing");
         scope.place = document["scope"].place;
+        if (scope.place.empty()) return document.mistake("the key 'scope' is missing");
+        MR_TRY_VOID(document["scope"].expect(kScalar));
         MR_TRY_VOID(at_place(scope.place, check_user_name("scope", scope.name)));
-        MR_TRY(scope.compatibility, compatibility_in(document, schema::kBackward));
+        MR_TRY(const std::uint32_t rule, compatibility_in(document));
+        if (rule != 0 && scope.compatibility != 0 && rule != scope.compatibility)
+            return document["compatibility"].mistake("the file has another rule for scope " + scope.name + " already");
+        if (rule != 0) scope.compatibility = rule;
         for (const auto& [key, read_entry] : kSections) {
             MR_TRY_VOID(document[key].expect(kMapping));
-            for (const YamlNode& entry : document[key].items) MR_TRY_VOID((this->*read_entry)(entry));
+            for (const YamlNode& entry : document[key].items()) MR_TRY_VOID((this->*read_entry)(entry));
+        }
+        return ok();
+    }
+
+    Result<void> claim(const YamlNode& entry, const std::string& kind, const std::string& name) {
+        const std::string object = kind + " " + scope.name + "/" + name;
+        if (objects.insert(object).second) return ok();
+        return entry.mistake("the file has " + config::shown(object) + " already");
+    }
+
+    // The file's topics take the dead letters of its queues.
+    Result<void> open_letters_topics() {
+        for (const QueueSetup& queue : scope.queues) {
+            const auto target = queue.creation.settings().find(kafka::groups::kDeadLettersSetting);
+            if (target == queue.creation.settings().end()) continue;
+            const auto topic = std::ranges::find(scope.streams, target->second, &StreamSetup::topic);
+            const bool is_closed =
+                topic != scope.streams.end() &&
+                topic->settings.emplace(kafka::groups::kTakesDeadLettersSetting, "true").first->second != "true";
+            if (is_closed || names_topic(queue.creation, target->second)) {
+                return YamlNode{queue.place}.mistake(
+                    "dead letters need a topic that takes them, and that the queue does not read");
+            }
         }
         return ok();
     }
@@ -119,8 +182,7 @@ struct ScopeReader {
         MR_TRY_VOID(
             at_place(entry.place, is_topic ? check_topic_name(entry.key) : check_user_name("stream", entry.key)));
         StreamSetup stream{entry.place, {scope.name, stream_of_topic(entry.key)}};
-        if (std::ranges::count(scope.streams, stream.name, &StreamSetup::name) > 0)
-            return entry.mistake("the file has stream " + stream.name.to_string() + " already");
+        MR_TRY_VOID(claim(entry, "stream", stream.name.stream));
         PolicyWords words;
         CLI::App options;
         options.add_option("--segments", words.min_segments)->check(CLI::Range(1, kStreamSegmentsMax));
@@ -144,12 +206,13 @@ struct ScopeReader {
                 if (value) stream.settings.emplace(name, *value);
             }
         }
-        MR_TRY(const auto settings, scalars_in(entry["settings"], kMapping));
+        MR_TRY(const auto settings, settings_in(entry));
         for (const YamlNode& one : settings) {
             MR_TRY(const std::string value, at_place(one.place, checked_topic_setting(one.key, one.text)));
             if (!stream.settings.emplace(one.key, value).second) return one.mistake(one.key + " is set by another key");
         }
         MR_TRY_VOID(at_place(entry.place, check_together(stream.settings)));
+        // The server could judge these only after it has created the topic, or has changed its partitions.
         const std::int32_t segments = stream.config.min_segments;
         if (is_topic && (segments < stream.partitions ||
                          segments > std::min(stream.partitions * int{kMaxPartitionSegments}, int{kMaxTopicSegments})))
@@ -163,66 +226,78 @@ struct ScopeReader {
 
     Result<void> read_group(const YamlNode& entry) {
         MR_TRY_VOID(at_place(entry.place, check_user_name("group", entry.key)));
+        MR_TRY_VOID(claim(entry, "group", entry.key));
         GroupSetup group{entry.place, {scope.name, entry.key}};
         std::string from = "head";
         std::string interval = "30s";
-        std::string subscriber = "false";
         CLI::App options;
         options.add_option("--from", from);
         options.add_option("--checkpoint-interval", interval);
-        options.add_option("--subscriber", subscriber)
-            ->transform(CLI::IsMember({"true", "false", "manual"}, CLI::ignore_case));
-        MR_TRY_VOID(parse_keys(entry, options, {"streams"}));
+        MR_TRY_VOID(parse_keys(entry, options, {"streams", "deleted", "subscriber"}));
         MR_TRY(group.from, in_entry(entry, parse_place(line, "--from", from, std::nullopt)));
         if (group.from.position) return entry["from"].mistake("'from' takes head, tail or a time");
         MR_TRY(const auto pause, at_place(entry["checkpoint-interval"].place,
                                           config::parse_duration(interval, config::TimeUnit::kSeconds)));
         group.config.checkpoint_interval = std::chrono::ceil<std::chrono::milliseconds>(pause);
-        if (subscriber == "true") group.config.subscription = GroupConfig::Subscription::kReleaseAtCheckpoint;
-        if (subscriber == "manual") group.config.subscription = GroupConfig::Subscription::kManualRelease;
-        MR_TRY(const auto streams, scalars_in(entry["streams"], kList));
-        std::set<StreamName> names;
-        for (const YamlNode& one : streams) {
-            const std::string whole = one.text.find('/') == one.text.npos ? scope.name + "/" + one.text : one.text;
-            MR_TRY(const StreamName name, at_place(one.place, StreamName::parse(stream_of_topic(whole))));
-            names.insert(name);
+        MR_TRY(group.config.subscription, subscription_in(entry, true));
+        MR_TRY(const std::set<StreamName> names, streams_in(entry["streams"]));
+        MR_TRY(group.deleted, streams_in(entry["deleted"]));
+        if (names.empty() && group.deleted.empty())
+            return entry.mistake("a group needs streams, as in 'streams: [web]'");
+        for (const StreamName& name : names) {
+            group.config.streams.push_back({name});
+            group.deleted.erase(name);
         }
-        if (names.empty()) return entry.mistake("a group needs streams, as in 'streams: [web]'");
-        for (const StreamName& name : names) group.config.streams.push_back({name});
         scope.groups.push_back(std::move(group));
         return ok();
     }
 
+    Result<std::set<StreamName>> streams_in(const YamlNode& list) const {
+        MR_TRY(const auto items, names_in(list));
+        std::set<StreamName> names;
+        for (const YamlNode& one : items) {
+            const std::string whole = one.text.find('/') == one.text.npos ? scope.name + "/" + one.text : one.text;
+            MR_TRY(const StreamName name, at_place(one.place, StreamName::parse(stream_of_topic(whole))));
+            names.insert(name);
+        }
+        return names;
+    }
+
     Result<void> read_queue(const YamlNode& entry) {
+        MR_TRY_VOID(claim(entry, "queue", entry.key));
         KafkaGroupWords words{records::KafkaGroupsRequest::CREATE_SHARE, scope.name + "/" + entry.key, "head"};
         ShareGroupWords share;
         CLI::App options;
         options.add_option("--from", words.to);
         options.add_option("--order", share.order)->check(CLI::IsMember({"key", "none"}));
         options.add_option("--dead-letters", share.dead_letters);
-        options.add_option("--subscriber", share.is_subscriber);
-        MR_TRY_VOID(parse_keys(entry, options, {"topics", "settings"}));
-        MR_TRY(const auto topics, scalars_in(entry["topics"], kList));
+        MR_TRY_VOID(parse_keys(entry, options, {"topics", "deleted", "subscriber", "settings"}));
+        MR_TRY(const auto subscription, subscription_in(entry, false));
+        share.is_subscriber = subscription != GroupConfig::Subscription::kNone;
+        MR_TRY(const auto topics, names_in(entry["topics"]));
         for (const YamlNode& one : topics) words.topics.push_back(one.text);
-        MR_TRY(const auto settings, scalars_in(entry["settings"], kMapping));
+        records::KafkaGroupsRequest usual;
+        server::make_share_creation(usual);
+        MR_TRY(const auto settings, settings_in(entry, usual.settings()));
         for (const YamlNode& one : settings) {
             const auto given = one.text.empty() ? std::nullopt : std::optional<std::string_view>{one.text};
             MR_TRY(const std::string value, at_place(one.place, kafka::groups::checked_group_setting(one.key, given)));
             share.settings.push_back(one.key + "=" + value);
         }
-        MR_TRY(auto creation, in_entry(entry, share_creation(line, words, share)));
-        auto& chosen = *creation.mutable_settings();
+        QueueSetup queue{.place = entry.place, .needs_letters_topic = share.dead_letters.has_value()};
+        MR_TRY(queue.creation, in_entry(entry, share_creation(line, words, share)));
+        auto& chosen = *queue.creation.mutable_settings();
         for (auto one = chosen.begin(); one != chosen.end();) one = one->second.empty() ? chosen.erase(one) : ++one;
-        const auto target = chosen.find(kafka::groups::kDeadLettersSetting);
-        for (StreamSetup& stream : scope.streams) {
-            if (target != chosen.end() && stream.topic == target->second)
-                stream.settings.emplace(kafka::groups::kTakesDeadLettersSetting, "true");
+        MR_TRY(const auto deleted, names_in(entry["deleted"]));
+        for (const YamlNode& one : deleted) {
+            if (!names_topic(queue.creation, one.text)) queue.deleted.insert(one.text);
         }
-        scope.queues.push_back({entry.place, std::move(creation)});
+        scope.queues.push_back(std::move(queue));
         return ok();
     }
 
     Result<void> read_table(const YamlNode& entry) {
+        MR_TRY_VOID(claim(entry, "table", entry.key));
         MR_TRY(const TableName name, at_place(entry.place, TableName::parse(scope.name + "/" + entry.key)));
         TableConfig& config = scope.tables.emplace_back(TableSetup{entry.place, name}).config;
         CLI::App options;
@@ -235,12 +310,13 @@ struct ScopeReader {
 
     Result<void> read_subject(const YamlNode& entry) {
         MR_TRY_VOID(at_place(entry.place, schema::check_subject(entry.key)));
+        MR_TRY_VOID(claim(entry, "schema", entry.key));
         SubjectSetup& subject = scope.subjects.emplace_back(SubjectSetup{entry.place, entry.key});
         CLI::App options;
         MR_TRY_VOID(parse_keys(entry, options, {"compatibility", "versions"}));
-        MR_TRY(subject.compatibility, compatibility_in(entry, schema::kInherited));
+        MR_TRY(subject.compatibility, compatibility_in(entry));
         MR_TRY_VOID(entry["versions"].expect(kList));
-        for (const YamlNode& version : entry["versions"].items) {
+        for (const YamlNode& version : entry["versions"].items()) {
             MR_TRY(records::SchemaRecord record, read_version(version));
             subject.versions.push_back({version.place, std::move(record)});
         }
@@ -254,7 +330,7 @@ struct ScopeReader {
         options.add_option("--type", type)->check(CLI::IsMember({"avro", "protobuf", "json"}));
         options.add_option("--file", file);
         MR_TRY_VOID(parse_keys(entry, options, {"text", "references"}));
-        MR_TRY_VOID(entry["text"].expect(kScalar));
+        if (!entry["text"].is_null()) MR_TRY_VOID(entry["text"].expect(kScalar));
         std::string text = entry["text"].text;
         if (file.empty() == text.empty()) return entry.mistake("a version needs either 'file' or 'text'");
         if (!file.empty()) {
@@ -265,31 +341,37 @@ struct ScopeReader {
         records::SchemaRecord record;
         record.set_format(static_cast<std::uint32_t>(format));
         record.set_text(schema::fitted(text));
-        MR_TRY(const auto references, scalars_in(entry["references"], kList));
+        MR_TRY(const auto references, names_in(entry["references"]));
         for (const YamlNode& one : references) MR_TRY_VOID(in_entry(one, add_schema_reference(one.text, record)));
         return record;
     }
 
-    static Result<schema::Compatibility> compatibility_in(const YamlNode& entry, schema::Compatibility otherwise) {
+    static Result<schema::Compatibility> compatibility_in(const YamlNode& entry) {
         const YamlNode& node = entry["compatibility"];
-        return node.place.empty() ? otherwise : at_place(node.place, schema::parse_compatibility(node.text));
+        if (node.is_null()) return schema::kInherited;
+        MR_TRY_VOID(node.expect(kScalar));
+        return at_place(node.place, schema::parse_compatibility(node.text));
     }
 };
 
 }  // namespace
 
 Result<std::vector<ScopeSetup>> read_scope_file(const CommandLine& line, const std::string& path) {
-    // An export has the texts of all schemas.
-    constexpr std::size_t kBytesMax = 64 << 20;
-    MR_TRY(const std::string text, load_text_file(path == "-" ? "/dev/stdin" : path, kBytesMax));
+    const std::string source = path == "-" ? "/dev/stdin" : path;
+    std::error_code is_unknown;
+    if (std::filesystem::file_size(source, is_unknown) > kYamlBytesMax && !is_unknown)
+        return file_too_large(source, kYamlBytesMax);
+    MR_TRY(const std::string text, load_text_file(source, kYamlBytesMax));
     MR_TRY(const std::vector<YamlNode> documents, parse_yaml(path == "-" ? "stdin" : path, text));
     if (documents.empty()) return Error{ErrorCode::kInvalidArgument, path + " is empty. Begin it with 'scope: NAME'"};
-    std::vector<ScopeSetup> scopes;
+    std::map<std::string, ScopeReader> readers;
     for (const YamlNode& document : documents) {
-        ScopeReader reader{line, std::filesystem::path{path}.parent_path()};
-        MR_TRY_VOID(reader.read(document));
-        if (std::ranges::count(scopes, reader.scope.name, &ScopeSetup::name) > 0)
-            return document["scope"].mistake("the file has scope " + reader.scope.name + " already");
+        const ScopeReader fresh{line, std::filesystem::path{path}.parent_path()};
+        MR_TRY_VOID(readers.emplace(document["scope"].text, fresh).first->second.read(document));
+    }
+    std::vector<ScopeSetup> scopes;
+    for (auto& [name, reader] : readers) {
+        MR_TRY_VOID(reader.open_letters_topics());
         scopes.push_back(std::move(reader.scope));
     }
     return scopes;

@@ -4,7 +4,7 @@
 // (docs/use/apply.md). An entry's `place` is its FILE:LINE.
 #pragma once
 
-#include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -22,20 +22,23 @@ struct StreamSetup {
     StreamConfig config{};  // a topic has its retention in `settings` instead
     std::string topic{};    // its exact name; empty for another stream, which lacks the members below
     std::int32_t partitions = 0;
-    std::string hash{};  // empty: any
+    std::string hash{};  // empty if the file has none
     TopicSettings settings{};
 };
 
 struct GroupSetup {
     std::string place;
     GroupName name;
-    GroupConfig config{};  // its streams are sorted
-    StreamPlace from{};    // for a stream that is new to the group
+    GroupConfig config{};            // its streams are sorted
+    StreamPlace from{};              // for a stream that is new to the group
+    std::set<StreamName> deleted{};  // the group has these too, but they were deleted since
 };
 
 struct QueueSetup {
     std::string place;
     records::KafkaGroupsRequest creation{};  // its settings have their usual forms, and none is empty
+    std::set<std::string> deleted{};         // the queue has the names of these topics too, which do not exist
+    bool needs_letters_topic = false;        // Kafka's setting may name a topic that comes later, but our key may not
 };
 
 struct TableSetup {
@@ -59,7 +62,7 @@ struct SubjectSetup {
 struct ScopeSetup {
     std::string place;
     std::string name;
-    std::uint32_t compatibility = 0;
+    std::uint32_t compatibility = 0;  // 0: the file leaves it to others
     std::vector<StreamSetup> streams{};
     std::vector<GroupSetup> groups{};
     std::vector<QueueSetup> queues{};

@@ -1,17 +1,26 @@
 # SPDX-License-Identifier: Apache-2.0
 """millrace export and millrace apply, beginning with the file of their page."""
 
+import copy
 import json
+import os
+import random
 import re
 import shlex
+import subprocess
 import unittest
 from pathlib import Path
 
-from lib import ROOT
-from lib.harness import SystemTest, run
+import yaml
+
+from lib import ROOT, SCALE
+from lib.harness import SystemTest, reserve_port, run, spawn
+from lib.secure import SecureTest
 from lib.terminals import run_at_terminal
 
 PAGE = re.search(r"```yaml\n(.*?)```", (ROOT / "docs/use/apply.md").read_text(), re.DOTALL)[1]
+LETTERS = "errors.deadletterqueue.topic.name"
+TAKES_LETTERS = "errors.deadletterqueue.group.enable"
 EVENTS = b"".join(b"%092d\n" % number for number in range(9))
 
 
@@ -19,10 +28,11 @@ def record(name, **fields):
     return json.dumps({"type": "record", "name": name, "fields": [{"name": k, "type": v} for k, v in fields.items()]})
 
 
-class ApplyTest(SystemTest):
+class ApplyCase(SystemTest):
     def setUp(self):
         super().setUp()
-        self.controller = self.server().controller
+        self.running = self.server()
+        self.controller = self.running.controller
         self.file = Path(self.path("shop.yaml"))
 
     def cli(self, line, stdin=b""):
@@ -43,9 +53,12 @@ class ApplyTest(SystemTest):
         planned = self.apply(text, "--dry-run")
         self.assertEqual(planned.code, 3, planned)
         self.assertEqual(self.done(self.apply(text, "--yes")).out, planned.out)
-        self.assertEqual(self.done(self.apply(text, "--dry-run")).out, b"no changes\n")
+        kept = re.findall(rb"(?m)^(?:keep|skip) .*\n", planned.out)
+        self.assertEqual(self.done(self.apply(text, "--dry-run")).out, b"".join(kept) or b"no changes\n")
         return planned.out.decode()
 
+
+class ApplyTest(ApplyCase):
     def segments(self, name):
         return [one["id"] for one in self.json("stream describe " + name)["segments"]]
 
@@ -117,7 +130,8 @@ queues: {mail: {topics: [late], settings: {share.delivery.count.limit: 7}}}
         self.out("stream delete s/b --seal")
         self.converge(both)
         self.out("stream delete s/b --seal")
-        self.assertIn('topics: ["a","b"] -> ["a"]', self.converge(both.replace("[a, b]", "[a]")))
+        self.assertEqual(self.out("apply -", self.out("export s").encode()), "no changes\n")
+        self.assertIn('deleted: ["b"] -> default', self.converge(both.replace("[a, b]", "[a]")))
         self.out("write s/b", EVENTS)
         self.assertEqual(self.out("work s/q --until-idle 0 -- cat"), "")
 
@@ -128,7 +142,8 @@ queues: {mail: {topics: [late], settings: {share.delivery.count.limit: 7}}}
             self.out("stream scale " + line)
         scaled = [self.segments("s/" + name) for name in "abct"]
         self.assertEqual(self.done(self.apply(text)).out, b"no changes\n")
-        self.converge("scope: s\nstreams: {a: &x {segments: 3, retention: 7d}, b: *x, c: {<<: *x, segments: 1}}")
+        text = "scope: s\nstreams: {a: &x {segments: 3, retention: 7d}, b: *x, c: {<<: *x, segments: 1}}"
+        self.assertIn("keep stream s/b: 6 segments", self.converge(text))
         self.converge("scope: s\ntopics: {t: {retention: 1d}}")
         self.assertEqual([self.segments("s/" + name) for name in "abct"], scaled)
         self.converge("scope: s\nstreams: {a: {segments: 8}}")
@@ -151,11 +166,19 @@ queues: {mail: {topics: [late], settings: {share.delivery.count.limit: 7}}}
             ),
             ("subscriber: true", "subscriber: false", "ends the wait of retention"),
             ("partitions: 4", "partitions: 44", "44 partitions for good"),
-            ("    dead-letters: failed_orders\n", "", "stops the dead letters of queue shop/mail"),
+            ("    dead-letters: failed_orders\n", "", "dead letters of queue shop/mail"),
+            ("  mail:\n", "  mail:\n    order: none\n", "out of order"),
+            ("  mail:\n", "  mail:\n    settings: {share.isolation.level: read_uncommitted}\n", "aborted"),
+            ("  mail:\n", "  mail:\n    settings: {millrace.share.topics: any}\n", "any topic"),
+            ("dead-letters: failed_orders", "settings: {share.delivery.count.limit: 2}", "drop a record after 2"),
+            ("dead-letters: failed_orders", f"settings: {{{LETTERS}: failed_orders}}", "without their records"),
+            ("    compatibility: FULL\n", "", "versions that break FULL"),
+            ("scope: shop\n", "scope: shop\ncompatibility: FORWARD\n", "versions that break BACKWARD"),
         ):
-            self.refused(self.apply(PAGE.replace(old, new), "--dry-run"), 3, loss)
-            self.refused(self.apply(PAGE.replace(old, new)), 1, loss, "--yes")
-            self.refused(run_at_terminal("apply", self.file, controller=self.controller, answer="n"), 1, loss, "[y/N]")
+            text = PAGE.replace(old, new).replace("streams:\n", "streams:\n  harmless:\n", 1)
+            self.refused(self.apply(text, "--dry-run"), 3, loss)
+            self.refused(self.apply(text), 1, loss, "--yes")
+        self.refused(run_at_terminal("apply", self.file, controller=self.controller, answer="n"), 1, loss, "[y/N]")
         self.assertEqual(self.out("export shop"), before)
         for days, options, answer in ((3, (), "y"), (2, ("--yes",), None), (9, (), None)):
             self.file.write_text(PAGE.replace("7d", f"{days}d"))
@@ -198,25 +221,29 @@ queues: {mail: {topics: [late], settings: {share.delivery.count.limit: 7}}}
             self.out("stream delete s/a --seal")
             if recreated:
                 self.out("stream create s/a")
-            self.assertIn("update group s/g: s/a was deleted", self.converge(text))
+            self.assertIn('update group s/g: deleted: ["a"] -> default', self.converge(text))
             self.out("write s/a", stdin=b"new\n")
             self.assertEqual(self.out("read s/a --group g"), "new\n")
 
     def test_the_plan_refuses_dead_letters_that_the_server_would_refuse(self):
         text = "scope: s\ntopics: {a: {partitions: 1}, d_l: {partitions: 1}}\nqueues: {%s}"
         self.converge(text % "q: {topics: [a], dead-letters: d_l}")
-        for file in (
-            text % "q: {topics: [a, d_l], dead-letters: d_l}",
-            text % "q: {topics: [d_l], dead-letters: a}",
-            "scope: s\nqueues: {new: {topics: [a], dead-letters: d.l}}",
+        for file, code, message in (
+            (text % "q: {topics: [a, d_l], dead-letters: d_l}", 2, "dead letters need a topic"),
+            (text % "q: {topics: [d_l], dead-letters: a}", 1, "dead letters need a topic"),
+            ("scope: s\nqueues: {new: {topics: [a], dead-letters: d.l}}", 1, "dead letters need a topic"),
+            ("scope: s\nqueues: {new: {topics: [d_l], dead-letters: a}}", 2, TAKES_LETTERS),
+            ("scope: s\nqueues: {new: {topics: [a], dead-letters: typo}}", 1, "has stream s/typo"),
         ):
             with self.subTest(file):
-                self.refused(self.apply(file, "--dry-run"), 1, "dead letters need a topic")
+                self.refused(self.apply(file, "--dry-run"), code, message)
 
     def test_numbers_are_decimal_and_names_stay_text(self):
         names = ("no", "On", "null", "1.10", "1e3", "0x1f", "2027-01-06")
         streams = "".join(f"  {name}:\n" for name in names)
-        self.converge(f"scope: 007\ngroups: {{g: {{streams: [no]}}}}\nstreams:\n  a: {{segments: 010}}\n{streams}")
+        self.converge(
+            f"scope: 007\ngroups: {{g: {{streams: [no, 'null']}}}}\nstreams:\n  a: {{segments: 010}}\n{streams}"
+        )
         self.assertEqual(len(self.segments("007/a")), 10)
         exported = self.out("export 007")
         for part in ("scope: '007'\n", "- 'no'\n", "  a:\n    segments: 10\n", *(f"'{name}':" for name in names)):
@@ -238,7 +265,16 @@ queues: {mail: {topics: [late], settings: {share.delivery.count.limit: 7}}}
             ("segments: 2", "segments: 0", 2, "segments"),
             ("  fresh:", "  fre_sh:", 2, "fre_sh"),
             ("max.message.bytes: 2000000", "max.message.bytes: big", 2, "cannot be 'big'"),
-            ("streams: [clicks]", "streams: &a [*a]", 2, "nests or repeats too much"),
+            ("streams: [clicks]", "streams: &a [*a]", 2, "needs an anchor that ends before it"),
+            ("max.message.bytes: 2000000", "cleanup.policy:", 2, "has no value"),
+            ("max.message.bytes: 2000000", "cleanup.policy: ''", 2, "has no value"),
+            ("compatibility: FULL", "compatibility:", 2, "has no value"),
+            ("streams: [clicks]", "streams: [clicks, ~]", 2, "is null"),
+            ("scope: shop", "scope: null", 2, "is null"),
+            ("  fresh:", "  !env NAME:", 2, "unknown tag !env"),
+            ("retention: 7d", "retention: !!binary N2Q=", 2, "unknown tag !!binary"),
+            ("retention: 7d", "<<: [7d]", 2, "takes a mapping"),
+            ("subscriber: true", "subscriber: perhaps", 2, "takes true, false or manual"),
             ("  failed_orders:", "  clicks:", 2, "has stream shop/clicks already"),
             ("  failed_orders:", "  failed.orders:", 1, "is the topic 'failed_orders' on the server"),
             ("  indexer:", "  other: {streams: [typo]}\n  indexer:", 1, "has stream shop/typo"),
@@ -264,6 +300,274 @@ queues: {mail: {topics: [late], settings: {share.delivery.count.limit: 7}}}
         self.file.write_bytes(text.replace("\n", "\r\n").encode("utf-16"))
         self.assertEqual(len(self.json(f"apply {self.file}")["changes"]), 5)
         self.assertEqual(self.out("apply -", (self.out("export a") + self.out("export b")).encode()), "no changes\n")
+
+    def test_the_yaml_of_templates_and_tools(self):
+        text = """%YAML 1.1
+--- null
+---
+x-week: &week {retention: 7d, partitions: 2}
+x-compact: &compact {partitions: 3, settings: {cleanup.policy: [compact, delete], max.message.bytes: ~}}
+scope: !!str s
+compatibility: null
+streams:
+topics:
+  x-a: {<<: [*week, *compact], x-owner: billing}
+  b: {!!merge <<: *week, retention: null, settings: {cleanup.policy: []}}
+---
+scope: s
+groups: {g: {streams: [b], subscriber: yes}}
+queues: {'<<': {topics: [b], dead-letters: null, subscriber: Off, settings: null}}
+"""
+        self.converge(text)
+        wanted = {
+            "scope": "s",
+            "topics": {
+                "b": {"partitions": 2, "settings": {"cleanup.policy": []}},
+                "x-a": {"partitions": 2, "retention": "7d", "settings": {"cleanup.policy": "compact,delete"}},
+            },
+            "groups": {"g": {"streams": ["b"], "subscriber": True}},
+            "queues": {"<<": {"topics": ["b"]}},
+        }
+        self.assertEqual(self.json("export s"), wanted)
+        self.assertEqual(yaml.safe_load(self.out("export s")), wanted)
+        for again in (self.out("export s"), yaml.dump(wanted, canonical=True), yaml.dump_all(yaml.safe_load_all(text))):
+            self.assertEqual(self.done(self.apply(again)).out, b"no changes\n")
+
+    def test_a_file_keeps_what_other_files_need(self):
+        self.converge("scope: s\ncompatibility: FULL_TRANSITIVE")
+        letters = "scope: s\ntopics: {dead: {%s}}"
+        self.converge(
+            letters % "" + "\nqueues: {own: {topics: [a], dead-letters: dead}}\n---\nscope: s\ntopics: {a: ~}"
+        )
+        self.converge("scope: s\nqueues: {other: {topics: [a], dead-letters: dead}}")
+        self.converge(letters % "" + "\nqueues: {own: {topics: [a]}}")
+        self.refused(self.apply(letters % f"settings: {{{TAKES_LETTERS}: false}}", "--yes"), 1, "queue s/other")
+        self.assertIn("keeps its compatibility FULL_TRANSITIVE", self.done(self.apply(letters % "")).err)
+        now = self.json("export s")
+        self.assertEqual(now["compatibility"], "FULL_TRANSITIVE")
+        self.assertEqual(now["topics"]["dead"]["settings"], {TAKES_LETTERS: "true"})
+        self.converge("scope: s\nqueues: {other: {topics: [a]}}")
+        self.assertIn(f"{TAKES_LETTERS}: true -> default", self.converge(letters % ""))
+
+    def test_an_edit_that_cannot_take_effect_is_named(self):
+        old, new = ({"text": record("R", **fields)} for fields in ({"a": "int", "b": "int"}, {"a": "int"}))
+
+        def file(topic, *versions):
+            return json.dumps({"scope": "s", "topics": {"t": topic}, "schemas": {"x": {"versions": versions}}})
+
+        self.converge(file({"hash": "millrace"}, old, new))
+        for text, said in (
+            (file({}, old, new), "keep topic s/t: the hash 'millrace'"),
+            (file({"hash": "millrace"}, old), "keep schema s/x: version 2"),
+            (file({"hash": "millrace"}, new, old), "keep schema s/x: the order"),
+            (file({"hash": "millrace"}, new), "no changes"),
+        ):
+            self.assertRegex(self.done(self.apply(text)).out.decode(), f"^{said}.*\n$")
+
+    def test_an_export_after_a_deletion_fits_its_server_and_a_new_one(self):
+        readers = "groups: {g: {streams: [a, b]}, h: {streams: [b]}}\nqueues: {q: {topics: [a, b]}, r: {topics: [b]}}"
+        self.converge("scope: s\ntopics: {a: {}, b: {}}\n" + readers)
+        self.out("stream delete s/b --seal")
+        exported = self.out("export s")
+        self.assertEqual(self.done(self.apply(exported)).out, b"no changes\n")
+        self.assertIn(b"keep group s/g: ", self.done(self.apply("scope: s\ngroups: {g: {streams: [a, b]}}")).out)
+        self.controller = self.server(name="second").controller
+        self.assertRegex(self.converge(exported), "skip group s/h: .*\nskip queue s/r: ")
+        now = self.json("export s")
+        self.assertEqual((now["groups"], now["queues"]), ({"g": {"streams": ["a"]}}, {"q": {"topics": ["a"]}}))
+
+    def test_a_refusal_of_the_server_precedes_every_change(self):
+        self.converge("scope: s\nstreams: {sealed: ~}\ntopics: {scaled: {segments: 2}}")
+        self.out("stream seal s/sealed")
+        before = self.out("export s")
+        for entries, message in (
+            ("streams: {new: ~, sealed: {retention: 1d}}", "sealed"),
+            ("topics: {new: ~, scaled: {settings: {cleanup.policy: compact}}}", "cannot be compacted"),
+            ("streams: {new: ~}\nschemas: {':.context:x': {versions: [{text: '\"int\"'}]}}", "context"),
+        ):
+            result = self.apply("scope: s\n" + entries, "--yes")
+            self.assertIn(message, result.err)
+            self.assertNotEqual(result.code, 0)
+        self.assertEqual(self.out("export s"), before)
+
+    def test_an_answer_holds_only_for_what_the_question_showed(self):
+        text = "scope: s\nstreams: {a: {retention: %s}}"
+        self.converge(text % "7d")
+        for meanwhile in (["stream update s/a --retention 90d"], ["stream delete s/a --seal", "stream create s/a"]):
+            self.out("write s/a", EVENTS)
+            self.file.write_text(text % "200B")
+
+            def change(lines=meanwhile):
+                for line in lines:
+                    self.out(line)
+
+            result = run_at_terminal("apply", self.file, controller=self.controller, answer="y", meanwhile=change)
+            self.refused(result, 1, "changed")
+            self.assertNotIn("200B", self.out("export s"))
+
+    def test_calls_follow_the_changes_and_the_pages(self):
+        def calls(*arguments):
+            def count():
+                return sum(n for name, n in self.running.metrics().items() if name.startswith("millrace_rpc_calls"))
+
+            before = count()
+            self.done(self.cli(" ".join(arguments)))
+            return count() - before
+
+        def file(count):
+            streams = {f"s{n}": {"retention": f"{n + 1}d"} for n in range(count)}
+            topics = {f"t{n}": {"partitions": 2, "retention": f"{n + 1}d"} for n in range(count)}
+            self.file.write_text(json.dumps({"scope": "s", "streams": streams, "topics": topics}))
+            return str(self.file)
+
+        self.assertLess(calls("apply", file(20)), 40 + 15)
+        self.assertLess(calls("apply", file(50)), 60 + 15)
+        self.assertLess(calls("apply", file(50)), 10)
+        self.assertLess(calls("export s"), 30)
+
+
+class RandomFilesTest(ApplyCase):
+    """Two teams edit their files at random. The entries have the form in which `export` prints them."""
+
+    def edit(self, rng, team, file):
+        def some(**choices):
+            chosen = {key.replace("_", "-"): rng.choice(values) for key, values in choices.items()}
+            return {key: value for key, value in chosen.items() if value}
+
+        def names(kind):
+            return sorted({rng.choice((team, team, team, "a")) + kind + rng.choice("012") for _ in range(2)})
+
+        section = rng.choice(("streams", "topics", "topics", "groups", "queues", "queues", "tables", "schemas"))
+        name = team + section[0] + rng.choice("012") + ("-value" if section in ("tables", "schemas") else "")
+        old = file.setdefault(section, {}).get(name, {})
+        ages, rates = (None, "1d", "7d", "1GiB"), (None, None, "900events/s")
+        if section == "streams":
+            entry = some(segments=(1, 2, 3), retention=ages, target_rate=rates)
+        elif section == "topics":
+            count = max(1, old.get("partitions", 1) + rng.choice((0, 0, 0, 1, 1, -1)))
+            settings = (None, {"cleanup.policy": "compact"}, {"max.message.bytes": "5000"})
+            entry = some(partitions=(count,), retention=ages, settings=settings)
+            if "cleanup.policy" not in entry.get("settings", ()):
+                entry |= some(segments=(None, None, 2 * count), target_rate=rates)
+        elif section == "groups":
+            streams = names(rng.choice("st"))
+            entry = some(streams=(streams,), subscriber=(None, True, "manual"), checkpoint_interval=(None, "5s"))
+        elif section == "queues":
+            letters = {LETTERS: rng.choice((team, team, "a")) + "t" + rng.choice("0122")}
+            settings = (None, letters, {"share.delivery.count.limit": "3"}, {"millrace.share.order": "none"})
+            entry = some(topics=(names("t"),), settings=settings)
+        elif section == "tables":
+            entry = {"partitions": 1, "key-bytes": rng.choice((8, 8, 8, 16))}
+        else:
+            history = [record("R", **dict.fromkeys("abc"[first:], "int")) for first in range(rng.randint(1, 3))]
+            versions = [{"type": "avro", "text": text} for text in history]
+            entry = some(compatibility=(None, "NONE", "BACKWARD_TRANSITIVE", "FULL"), versions=(versions,))
+        file[section][name] = entry
+
+    def entries(self, file):
+        """By section and name. The flag for dead letters follows from the queues."""
+        found = {}
+        for section, entries in copy.deepcopy(file).items():
+            for name, entry in entries.items() if isinstance(entries, dict) else ():
+                entry.setdefault("settings", {}).pop(TAKES_LETTERS, None)
+                entry["versions"] = [json.loads(one["text"]) for one in entry.get("versions", ())]
+                found[section, name] = entry
+        return found
+
+    def test_a_file_applies_wholly_or_not_at_all(self):
+        outcomes = set()
+        for seed in range(SCALE):
+            rng, scope, files = random.Random(seed), f"s{seed}", {}
+            for team in "ab":
+                streams = {f"{team}s{n}": {"segments": 1} for n in "01"}
+                topics = {f"{team}t{n}": {"partitions": 1} for n in "01"}
+                files[team] = {"scope": scope, "streams": streams, "topics": topics}
+                self.done(self.apply(yaml.dump(files[team])))
+                for stream in ("s0", "t0"):
+                    self.out(f"write {scope}/{team}{stream} --key k", EVENTS)
+            now = self.json("export " + scope)
+            for _ in range(20):
+                team = rng.choice("ab")
+                file, before = copy.deepcopy(files[team]), now
+                for _ in range(rng.randint(1, 4)):
+                    self.edit(rng, team, file)
+                text = yaml.dump(file)
+                story = f"seed {seed}: {text} onto {before}"
+                planned = self.apply(text, "--dry-run -o json")
+                plan = json.loads(planned.out) if planned.code in (0, 3) else None
+                outcome = "refused" if plan is None else "confirmed" if plan["effects"] else "made"
+                outcomes.add(outcome)
+                if outcome != "made":
+                    self.assertIn(self.apply(text, "" if plan else "--yes").code, (1, 2), story)
+                    self.assertEqual(self.json("export " + scope), before, story)
+                if plan is None:
+                    continue
+                made = self.apply(text, "--yes" * bool(plan["effects"]))
+                self.assertEqual(made.code, 0, f"{made} {story}")
+                files[team], now = file, self.json("export " + scope)
+                kept = {re.match(r"keep \w+ \w+/([^:]+)", line)[1] for line in plan["kept"]}
+                wanted, found = self.entries(before) | self.entries(file), self.entries(now)
+                for key in wanted | found:
+                    if key[1] not in kept:
+                        self.assertEqual(found[key], wanted[key], f"{key} {story}")
+                for queue in now.get("queues", {}).values():
+                    if letters := now["topics"].get(queue.get("settings", {}).get(LETTERS)):
+                        self.assertIn(TAKES_LETTERS, letters.get("settings", ()), story)
+                again = self.done(self.apply(text)).out.decode()
+                self.assertRegex(again, "^(keep .*\n)+$" if kept else "^no changes\n$", story)
+                self.assertEqual(self.out("apply -", json.dumps(now).encode()), "no changes\n", story)
+        self.assertEqual(outcomes, {"refused", "confirmed", "made"})
+
+
+class TeamsTest(SecureTest):
+    def test_a_name_beyond_the_prefix_stops_every_change(self):
+        self.secrets.add_user("pay", "prn::/scope:s/stream:pay*,READ_UPDATE;")
+        controller = self.secure_server().controller
+
+        def apply(names, user):
+            text = json.dumps({"scope": "s", "streams": dict.fromkeys(names)})
+            return self.secrets.run(controller, "apply", "-", stdin=text.encode(), user=user)
+
+        self.done(apply((), "admin"))
+        self.refused(apply(("pay1", "shop"), "pay"), 1, "user 'pay' needs")
+        self.assertEqual(self.done(apply(("pay1",), "pay")).out, b"create stream s/pay1\n")
+        self.assertEqual(self.done(apply(("pay1",), "pay")).out, b"no changes\n")
+
+
+class LimitsTest(SystemTest):
+    def refusal(self, text, size=None):
+        """Returns the error, and the most memory in KiB."""
+        file = Path(self.path("file.yaml"))
+        file.write_text(text)
+        os.truncate(file, size or len(text))
+        with spawn(
+            "apply", file, controller=f"127.0.0.1:{reserve_port()}", stderr=subprocess.PIPE, text=True
+        ) as process:
+            error = process.stderr.read()
+            _, status, usage = os.wait4(process.pid, 0)
+        self.assertEqual(os.waitstatus_to_exitcode(status), 2, error)
+        return error, usage.ru_maxrss
+
+    def test_a_file_beyond_a_limit_is_refused_before_it_is_built(self):
+        def bomb(levels, leaf="x"):
+            return f"a0: &a0 {leaf}\n" + "".join(f"a{n + 1}: &a{n + 1} [{f'*a{n}, ' * 10}]\n" for n in range(levels))
+
+        _, least = self.refusal("")
+        for text, size, message in (
+            (bomb(9), None, ":7: with its aliases expanded"),
+            (bomb(4, "x" * 100_000), None, ":4: with its aliases expanded"),
+            (("---\n" + bomb(5)) * 1000, None, ":35: with its aliases expanded"),
+            ("[" + "a," * 600_000, None, ":1: with its aliases expanded"),
+            ("[" * 60_000, None, ":1: the file nests more than 16 levels"),
+            ("".join(f"- &a{n} x\n" for n in range(50_000)), None, ":10001: the document has more than 10,000 anchors"),
+            ("".join(f"%TAG !t{n}! x\n" for n in range(50_000)), None, "too many %TAG"),
+            ("", 1 << 30, "larger than 64 MiB"),
+        ):
+            with self.subTest(message):
+                # A parser that went on would report this line.
+                error, memory = self.refusal(text + "\n\t}", size)
+                self.assertIn(message, error)
+                self.assertLess(memory - least, 12 * 1024)
 
 
 if __name__ == "__main__":
