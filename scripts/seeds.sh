@@ -16,6 +16,7 @@
 #   past            seeks by time under clock jumps, compared with a plain index
 #   groups          reader groups under scales, joins, and crashes of readers and servers
 #   bookmarks       programs that copy a stream exactly once, alone and in a group, while they and the servers crash
+#   workers         exact states for any keys and producers, while key ranges move and workers and servers crash
 #   merges          merges of segments among truncations, tiering and crashes
 #   tables          table segments through crashes and takeovers, checked for linearizability
 #   table-clients   updates of tables take effect once, although replies are lost and requests arrive late
@@ -37,7 +38,7 @@
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-workloads=(log container owners ledgers bookies own-bookie endtoend cluster kafka timelines losses old-logs past groups bookmarks merges tables table-clients late topics elastic mixed windows queues transactions history mirror tls ledger)
+workloads=(log container owners ledgers bookies own-bookie endtoend cluster kafka timelines losses old-logs past groups bookmarks workers merges tables table-clients late topics elastic mixed windows queues transactions history mirror tls ledger)
 [[ ${1:-} != --list ]] || { say "${workloads[*]}" && exit; }
 count=${1:-2000}
 [[ $count =~ ^[1-9][0-9]*$ ]] || die "seeds.sh: '$count' is not a number of seeds."
@@ -55,6 +56,7 @@ declare -A known=([log]=segmentstore/log/millrace_log_sim_test
     [past]=segmentstore/container/millrace_container_past_test
     [groups]=tests/endtoend/groups/millrace_sim_groups_test
     [bookmarks]=tests/endtoend/groups/millrace_sim_bookmarks_test
+    [workers]=tests/endtoend/groups/millrace_sim_workers_test
     [merges]=segmentstore/container/millrace_container_merges_test
     [tables]=segmentstore/tables/millrace_table_segments_test
     [table-clients]=tests/endtoend/sim/millrace_sim_tables_test

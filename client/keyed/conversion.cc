@@ -157,7 +157,7 @@ private:
         Clock& clock = client_.runtime.clock;
         const std::string group = "reader group " + group_.to_string();
         group::FailureDetector detector;
-        while (!state().assigned.empty() && !MR_MUTANT("workers.convert_beside_workers")) {
+        while (!state().assigned.empty()) {
             if (!group::has_state_mark(state()) || group::leased_readers(state()).size() != state().assigned.size()) {
                 co_return Error{ErrorCode::kFailedPrecondition,
                                 group + " has readers without state. Stop them, or use another group"};
