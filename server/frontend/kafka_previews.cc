@@ -3,6 +3,8 @@
 // The part of previews.h that concerns Kafka's groups and queues.
 #include <algorithm>
 
+#include <google/protobuf/text_format.h>
+
 #include "common/base/text.h"
 #include "server/frontend/kafka_groups.h"
 #include "server/frontend/previews.h"
@@ -131,7 +133,9 @@ Task<Result<records::KafkaGroups>> change_kafka_group(Review& review, GroupChang
     request.set_time_ms(std::min(request.time_ms(), parse_number<std::int64_t>(time_ms).value_or(0)));
     GroupChange timeless = request;
     timeless.clear_time_ms();
-    MR_CO_TRY_VOID(review.expect(timeless.ShortDebugString()));
+    std::string wanted;  // the bytes of a map differ between processes
+    (void)google::protobuf::TextFormat::PrintToString(timeless, &wanted);
+    MR_CO_TRY_VOID(review.expect(wanted));
 
     GroupChange about;
     about.set_action(GroupChange::DESCRIBE);
