@@ -122,6 +122,8 @@ private:
                 if constexpr (requires { m.delegation_token; }) last_token = m.delegation_token;
                 if constexpr (std::is_same_v<Kind, wire::CreateTableSegment>) {
                     return wire::SegmentCreated{m.request_id, m.segment};
+                } else if constexpr (std::is_same_v<Kind, wire::DeleteTableSegment>) {
+                    return wire::SegmentDeleted{m.request_id, m.segment};
                 } else if constexpr (std::is_same_v<Kind, wire::CreateSegment>) {
                     const bool made = segments.emplace(m.segment, m).second;
                     if (auto special = as_told(m.request_id)) return special;

@@ -192,6 +192,7 @@ protected:
     auth::TokenAuthority tokens_{runtime_.clock};
     auth::Authenticator authenticator_{runtime_, tokens_, {.bearer = {}, .node_names = {"node"}}};
     ScriptedStore store_{world_.add_node("store").runtime()};
+    metadata::MemoryMetadataStore metadata_{world_.clock()};
     std::unique_ptr<rpc::Rpc> guard_;
     Port* port_ = nullptr;
 
@@ -229,7 +230,6 @@ private:
     const std::string hash_ = auth::PasswordHash::of("secret", 1).to_string();
     std::map<std::string, std::string> lines_;
     int calls_ = 0;
-    metadata::MemoryMetadataStore metadata_{world_.clock()};
     Port unguarded_;
     std::unique_ptr<Controller> controller_;
 };
