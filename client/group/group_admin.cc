@@ -360,7 +360,10 @@ Task<Result<void>> GroupAdmin::reset_workers(GroupName group, GroupConfig config
 
 Task<Result<bool>> GroupAdmin::erase_key(GroupName group, std::string key) {
     MR_CO_TRY(const auto workers, co_await workers_of(group, true));
-    if (workers && !keyed::table_of(workers->record()).table.empty()) co_return co_await workers->erase_key(key);
+    MR_CO_TRY(const State state, co_await with_replica(group));
+    const TableName table = workers ? keyed::table_of(workers->record()) : marked_table(state).value_or(TableName{});
+    if (!table.table.empty() && client_.controller.is_dry_run()) co_return false;
+    if (!table.table.empty() && workers) co_return co_await workers->erase_key(std::move(key));
     co_return Error{ErrorCode::kFailedPrecondition,
                     "reader group " + group.to_string() + " has no workers with a table"};
 }
