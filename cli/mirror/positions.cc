@@ -7,7 +7,10 @@
 #include "client/group/bookmarking.h"
 #include "client/group/calls.h"
 #include "client/group/codec.h"
+#include "client/group/config.h"
+#include "client/group/group_admin.h"
 #include "client/group/replica.h"
+#include "client/group/worker_marks.h"
 #include "common/runtime/at_once.h"
 #include "common/runtime/mutant.h"
 #include "proto/records/bookmarks.pb.h"
@@ -40,6 +43,19 @@ Task<Result<std::optional<groups::State>>> replay_group(client::StateLog& log) {
         }
     }
     co_return std::optional{std::move(state)};
+}
+
+// Workers commit to their key ranges, and leave the offsets in the group's log behind. Returns a state at the position
+// of the key range that lags most.
+Task<Result<groups::State>> state_of_workers(client::ClientCore& source, GroupName group, groups::Config config) {
+    groups::GroupAdmin admin{source};
+    MR_CO_TRY(const GroupDescription described, co_await admin.describe(std::move(group)));
+    for (const GroupDescription::Stream& one : described.streams)
+        config.from[one.position.stream] = one.position.offsets;
+    MR_CO_TRY(const groups::Update first, co_await groups::first_state(source, std::move(config)));
+    groups::State state;
+    MR_CO_TRY_VOID(groups::apply_update(state, first));
+    co_return state;
 }
 
 StreamName in_target(const Patterns& patterns, const StreamName& stream) { return patterns.copy_of(stream); }
@@ -164,16 +180,20 @@ Task<Result<std::optional<Positions::Position>>> Positions::read_group(Owner gro
     const bool is_gone = !read && (read.error().is(ErrorCode::kNotFound) || read.error().is(ErrorCode::kSealed));
     if (is_gone || (read && !*read)) co_return std::optional<Position>{};
     if (!read) co_return read.error();
-    const groups::State& state = **read;
+    const groups::State& logged = **read;
+    groups::State state = logged;
+    if (groups::has_ranges(logged)) {
+        MR_CO_TRY(state, co_await state_of_workers(sides_.source, {group.scope, group.name}, logged.config));
+    }
 
     Position position;
     groups::State& kept = position.group.emplace();
-    kept.config = state.config;
+    kept.config = logged.config;
     kept.future = state.future;
     kept.unassigned = state.active();
     kept.ends = state.ends;
     groups::Updates marks;
-    groups::keep_mark(state, marks);
+    groups::keep_mark(logged, marks);
     for (const groups::Update& mark : marks) MR_CO_TRY_VOID(groups::apply_update(kept, mark));
     Cuts& committed = committed_[{std::string{as_text(state.config.id)}, state.config.generation}];
     for (const auto& [stream, from] : state.config.from) position.cuts[stream];
