@@ -13,7 +13,8 @@ millrace_library(cli
     client_login.cc client_profile.cc command.cc command_tree.cc
     commands.cc commands/admin.cc commands/backup_command.cc commands/bench.cc commands/bookmark.cc
     commands/cluster_command.cc commands/completion_command.cc commands/confirmation.cc commands/flink_command.cc
-    commands/group.cc commands/group_skip.cc commands/kafka_group.cc commands/listing.cc commands/metrics_command.cc
+    commands/group.cc commands/group_erase_key.cc
+    commands/group_skip.cc commands/kafka_group.cc commands/listing.cc commands/metrics_command.cc
     commands/mirror_command.cc commands/mirror_kafka.cc commands/name_completion.cc
     commands/read.cc commands/reader_lock.cc commands/recovery_commands.cc commands/schema.cc commands/scope.cc
     commands/scope_contents.cc commands/secrets_command.cc commands/servers.cc commands/settings_command.cc

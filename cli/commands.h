@@ -24,6 +24,7 @@ void add_stream_epochs_command(CLI::App& stream, CommandLine& line);
 void add_stream_heatmap_command(CLI::App& stream, CommandLine& line);
 void add_stream_key_commands(CLI::App& stream, CommandLine& line);
 void add_group_commands(CLI::App& root, CommandLine& line);
+void add_group_erase_key_command(CLI::App& group, CommandLine& line);
 void add_group_skip_command(CLI::App& group, CommandLine& line);
 void add_bookmark_commands(CLI::App& root, CommandLine& line);
 void add_flink_commands(CLI::App& root, CommandLine& line);

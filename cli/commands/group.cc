@@ -25,6 +25,7 @@
 #include "server/frontend/group_json.h"
 #include "server/frontend/json_text.h"
 #include "server/frontend/previews.h"
+#include "server/frontend/state_previews.h"
 #include "server/os/clocks.h"
 #include "server/os/files.h"
 #include "server/rest/group_lag.h"
@@ -39,6 +40,7 @@ struct GroupArguments {
     std::vector<std::string> named_streams;
     std::string from = "head";
     std::string reset_to;
+    std::string states;
     std::string checkpoint_interval = "30s";
     std::optional<std::string> checkpoint_file;
     std::string name;  // the name of a reader or a checkpoint
@@ -178,13 +180,16 @@ private:
     int move_to(GroupConfig next) const {
         const std::vector<GroupStream>& starts = next.streams;
         const auto config = client.groups().configuration(name);
-        std::optional<GroupDescription> before;
+        GroupDescription before;
         const auto change = [&](Review& review) -> Result<void> {
             MR_TRY_VOID(await(review, server::review_reset(review, name, next)));
-            if (!review.is_preview()) {
-                if (auto now = client.groups().describe(name)) before = std::move(*now);
-            }
-            return client.groups().reset(name, next);
+            // A reset also repairs a group that cannot be described.
+            if (auto now = client.groups().describe(name)) before = std::move(*now);
+            MR_TRY(const auto of_workers,
+                   await(review, server::review_states(review, name, before, next, arguments.states,
+                                                       arguments.reset_to == "current")));
+            return of_workers ? client.groups().reset_workers(name, next, *of_workers)
+                              : client.groups().reset(name, next);
         };
         if (const auto code = confirm_change(line, client, arguments.confirmation, change)) return *code;
         const auto after = client.groups().configuration(name);
@@ -195,7 +200,7 @@ private:
             if (!is_read(one.stream)) remark(line, "the group no longer reads " + one.stream.to_string());
         }
         std::string streams;
-        const auto old = before ? before->streams : std::vector<GroupDescription::Stream>{};
+        const std::vector<GroupDescription::Stream>& old = before.streams;
         for (const auto& one : old) {
             if (!one.deleted && is_read(one.position.stream)) streams += " --stream " + one.position.stream.to_string();
         }
@@ -205,10 +210,18 @@ private:
             // A stream returns together with its position, because running readers would otherwise begin at its head.
             if (!is_read(one.position.stream)) streams += " --stream " + one.position.stream.to_string();
             positions.push_back(one.position.to_string());
-            remark(line, "to undo: millrace group reset " + name.to_string() + " --to " + positions.back() +
-                             (arguments.streams.empty() ? "" : streams));
+            if (!can_undo(before)) continue;
+            remark(line, std::string{before.workers ? "to undo before a worker starts" : "to undo"} +
+                             ": millrace group reset " + name.to_string() + " --to " + positions.back() +
+                             (arguments.streams.empty() ? "" : streams) + (before.workers ? " --state keep" : ""));
         }
         return report(ok(), "reset", {{"reset", true}, {"old_positions", positions}});
+    }
+
+    // Running workers go on at once, and several key ranges have no common position to return to.
+    bool can_undo(const GroupDescription& before) const {
+        return !before.workers || (arguments.states != "clear" && before.readers.empty() &&
+                                   before.workers->ranges.size() == 1 && before.workers->refusal.empty());
     }
 
     Result<void> refuse_namesake() const {
@@ -488,11 +501,13 @@ void add_group_commands(CLI::App& root, CommandLine& line) {
         "Running readers continue at the new position. 'millrace read --help' explains times.\n"
         "A reset takes deleted streams out of the group.\n"
         "Readers with a bookmark must be stopped if any stream keeps its position.\n"
+        "A group whose workers have a table needs --state.\n"
         "A Kafka group must have no members. It takes head, tail or a time, and --stream names the topics to move.\n"
         "Examples:\n"
         "  millrace group reset logs/indexer --to head\n"
         "  millrace group reset logs/indexer --to 2026-12-18T10:00Z\n"
         "  millrace group reset logs/indexer --to current --stream web --stream mail\n"
+        "  millrace group reset shop/balances --to head --state clear\n"
         "  millrace group reset logs/indexer --checkpoint before-upgrade");
     CLI::Option* to = reset
                           ->add_option("--to", arguments->reset_to,
@@ -506,7 +521,12 @@ void add_group_commands(CLI::App& root, CommandLine& line) {
     add_text_option(*reset, "--checkpoint", arguments->checkpoint_file, "Continue at a checkpoint that --save wrote")
         ->type_name("FILE")
         ->excludes(to);
+    reset->add_option("--state", arguments->states, "Keep or delete the states of the group's workers")
+        ->check(CLI::IsMember({"keep", "clear"}).description(""))
+        ->type_name("keep|clear")
+        ->excludes("--kafka");
 
+    add_group_erase_key_command(*group, line);
     add_group_skip_command(*group, line);
     add("remove-reader", &GroupCommand::remove_reader, "Give a dead reader's segments to the other readers",
         "The readers of Pravega's Java client need this; the group's live readers replace other dead ones.\n"
@@ -516,8 +536,10 @@ void add_group_commands(CLI::App& root, CommandLine& line) {
     add("unmark", &GroupCommand::unmark, "Let readers without a bookmark join a group",
         "A reader with a bookmark marks its group, because any other reader would take events from its output.\n"
         "Stop those readers first. The group continues after their last commits.\n"
+        "Workers with state mark their group too, and this command frees their table.\n"
         "Examples:\n  millrace group unmark shop/enricher");
     CLI::App* remove = add("delete", &GroupCommand::remove, "Delete a group and its position; its running readers fail",
+                           "A table with the group's states stays, and can then be changed or deleted.\n"
                            "Examples:\n  millrace group delete logs/indexer");
     for (CLI::App* command : {reset, remove}) {
         add_confirmation_options(*command, arguments->confirmation);

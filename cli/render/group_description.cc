@@ -43,8 +43,21 @@ std::string lag_table(const GroupDescription& group, const std::vector<server::S
              oldest_ms ? std::to_string(std::max<std::int64_t>(0, now_ms - *oldest_ms) / 1000) + " s" : "-"});
     }
     if (rows.size() == 1) return "";
+    if (server::has_key_ranges(group)) {
+        // Several workers may read one segment.
+        for (std::vector<std::string>& row : rows) row.erase(row.begin() + 2);
+        return "\n\n" + format_table(rows);
+    }
     return "\n\n" + format_table(rows) + "\n\nthe group can use " + counted(server::usable_readers(group), "reader") +
            " now";
+}
+
+std::string key_range_table(const GroupDescription::Workers& workers) {
+    std::vector<std::vector<std::string>> rows{{"KEY_RANGE", "WORKER", "UNREAD_BYTES"}};
+    for (const auto& [keys, worker, unread_bytes] : workers.ranges)
+        rows.push_back(
+            {server::spell_keys(keys), worker.empty() ? "(unassigned)" : worker, std::to_string(unread_bytes)});
+    return format_table(rows);
 }
 
 }  // namespace
@@ -52,11 +65,13 @@ std::string lag_table(const GroupDescription& group, const std::vector<server::S
 std::string group_as_tables(const GroupName& name, const GroupDescription& group,
                             const std::vector<server::SegmentLag>& lags, std::int64_t now_ms) {
     const bool is_partial = std::ranges::any_of(group.streams, &GroupDescription::Stream::deleted);
-    std::string text = name.to_string() + ": " + counted(group.readers.size(), "reader") + ", " +
-                       (is_partial ? "at least " : "") + with_commas(static_cast<std::uint64_t>(group.unread_bytes)) +
-                       " unread bytes";
+    std::string text = name.to_string() + ": " + counted(group.readers.size(), group.workers ? "worker" : "reader") +
+                       ", " + (is_partial ? "at least " : "") +
+                       with_commas(static_cast<std::uint64_t>(group.unread_bytes)) + " unread bytes";
     if (group.config.subscription != GroupConfig::Subscription::kNone) text += ", subscriber";
-    if (group.marked) text += ", marked for readers with a bookmark";
+    if (group.marked && !group.workers) text += ", marked for readers with a bookmark";
+    if (const std::string table = server::table_of(group); !table.empty()) text += ", states in table " + table;
+    if (group.workers && !group.workers->refusal.empty()) text += "\nthe workers cannot run: " + group.workers->refusal;
     if (!group.pending_checkpoints.empty()) text += "\npending checkpoints: " + join(group.pending_checkpoints, ", ");
 
     std::vector<std::vector<std::string>> streams{{"STREAM", "UNREAD_BYTES"}};
@@ -73,8 +88,12 @@ std::string group_as_tables(const GroupName& name, const GroupDescription& group
             owner_row(reader.name, reader.sends_heartbeats ? "automatic" : "manual", reader.segments, several));
     }
     if (!group.unassigned.empty()) owners.push_back(owner_row("(unassigned)", "-", group.unassigned, several));
-    return text + "\n\n" + format_table(streams) + (owners.size() > 1 ? "\n\n" + format_table(owners) : "") +
-           lag_table(group, lags, now_ms);
+    text += "\n\n" + format_table(streams);
+    if (server::has_key_ranges(group))
+        text += "\n\n" + key_range_table(*group.workers);
+    else if (owners.size() > 1)
+        text += "\n\n" + format_table(owners);
+    return text + lag_table(group, lags, now_ms);
 }
 
 }  // namespace millrace::cli

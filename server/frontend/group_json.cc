@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/frontend/group_json.h"
 
+#include <array>
+#include <cstdio>
+
 #include <nlohmann/json.hpp>
 
 #include "server/frontend/json_text.h"
@@ -23,7 +26,33 @@ nlohmann::ordered_json owned_as_json(const OwnedSegments& segments) {
     return list;
 }
 
+nlohmann::ordered_json workers_as_json(const GroupDescription& group) {
+    using Json = nlohmann::ordered_json;
+    if (!group.workers) return {};
+    const auto or_null = [](const std::string& text) { return text.empty() ? Json{} : Json(text); };
+    Json ranges = Json::array();
+    for (const GroupDescription::Range& range : group.workers->ranges) {
+        ranges.push_back({{"min_key", range.keys.low},
+                          {"max_key", range.keys.high},
+                          {"worker", or_null(range.worker)},
+                          {"unread_bytes", range.unread_bytes}});
+    }
+    return {{"table", or_null(table_of(group))}, {"key_ranges", ranges}, {"refusal", or_null(group.workers->refusal)}};
+}
+
 }  // namespace
+
+std::string table_of(const GroupDescription& group) {
+    return group.workers && !group.workers->table.table.empty() ? group.workers->table.to_string() : "";
+}
+
+bool has_key_ranges(const GroupDescription& group) { return group.workers && !group.workers->ranges.empty(); }
+
+std::string spell_keys(KeyRange keys) {
+    std::array<char, 32> text{};
+    std::snprintf(text.data(), text.size(), "%.4g-%.4g", keys.low, keys.high);
+    return text.data();
+}
 
 nlohmann::ordered_json to_json(const std::vector<SegmentLag>& lags) {
     using Json = nlohmann::ordered_json;
@@ -39,6 +68,7 @@ nlohmann::ordered_json to_json(const std::vector<SegmentLag>& lags) {
 }
 
 std::size_t usable_readers(const GroupDescription& group) {
+    if (has_key_ranges(group)) return kMaxKeyRanges;
     std::size_t segments = group.unassigned.size();
     for (const GroupDescription::Reader& reader : group.readers) segments += reader.segments.size();
     return segments;
@@ -68,6 +98,7 @@ std::string group_as_json(const GroupName& name, const GroupDescription& group) 
                       {"unread_bytes", group.unread_bytes},
                       {"streams", streams},
                       {"readers", readers},
+                      {"workers", workers_as_json(group)},
                       {"usable_readers", usable_readers(group)},
                       {"unassigned", owned_as_json(group.unassigned)},
                       {"pending_checkpoints", group.pending_checkpoints}},

@@ -18,6 +18,7 @@
 #include "common/schema/registry_terms.h"
 #include "proto/records/copy_calls.pb.h"
 #include "proto/records/topic_calls.pb.h"
+#include "server/frontend/group_json.h"
 #include "server/frontend/kafka_groups.h"
 
 namespace millrace::server {
@@ -439,6 +440,9 @@ Task<Result<void>> review_group_deletion(Review& review, GroupName group) {
     if (!review.is_preview()) co_return ok();
     const std::string reader = co_await group_with_lag(review.client, group);
     review.add("deletes " + reader);
+    const auto now = co_await describe_group(review.client, group);
+    if (now && !table_of(*now).empty())
+        review.add("  frees table " + table_of(*now) + ", which keeps its states", false);
     co_return ok();
 }
 

@@ -40,9 +40,14 @@ constexpr std::int64_t kPravegaAliveMs = 300'000;
 
 using LagSeries = std::vector<std::pair<telemetry::Labels, double>>;
 
-void publish_lag_metrics(const LagSeries& bytes, const LagSeries& ages, const LagSeries& readers) {
-    telemetry::replace_gauges("millrace_groups_usable_readers_count",
-                              "Segments at a reader group's position, and so the most readers that get work", readers);
+void publish_lag_metrics(const LagSeries& bytes, const LagSeries& ages, const LagSeries& readers,
+                         const LagSeries& key_ranges) {
+    telemetry::replace_gauges(
+        "millrace_groups_usable_readers_count",
+        "The most readers that get work in a group: the segments at its position, or 256 for workers", readers);
+    telemetry::replace_gauges("millrace_groups_key_range_lag_bytes",
+                              "Bytes that a worker has yet to read for its key range; for up to 1,000 key ranges",
+                              key_ranges);
     telemetry::replace_gauges("millrace_groups_lag_bytes",
                               "Bytes that a group has not read; all but the 1,000 oldest lags count as `other`", bytes);
     telemetry::replace_gauges("millrace_groups_lag_seconds", "Age of the oldest event that a group has not read", ages);
@@ -127,6 +132,11 @@ Task<Result<GroupLag>> lag_of_reader_group(client::ClientCore& client, GroupName
     MR_CO_TRY(GroupDescription group, co_await admin.describe_within(name, limits));
     MR_CO_TRY(GroupLag lag, co_await lag_at(client, group, before));
     lag.usable_readers = usable_readers(group);
+    lag.table = table_of(group);
+    if (group.workers) {
+        for (const auto& [keys, worker, bytes] : group.workers->ranges)
+            lag.bytes_by_keys[{spell_keys(keys), worker}] += bytes;
+    }
     lag.pravega_moved_ms = lag.pravega_place == before.pravega_place ? before.pravega_moved_ms : info.last_modified_ms;
     co_return lag;
 }
@@ -206,7 +216,8 @@ Task<void> Sampler::close() {
 
 void Sampler::describe_metrics() {
     const LagSeries series{{{{"group", "other"}, {"kind", kReaderGroup}}, 0}};
-    publish_lag_metrics(series, series, series);
+    publish_lag_metrics(series, series, series,
+                        {{{{"group", "other"}, {"keys", ""}, {"table", ""}, {"worker", ""}}, 0}});
     (void)unmeasured_groups();
 }
 
@@ -329,6 +340,7 @@ void Sampler::publish(Lags lags, std::int64_t time_ms) {
     LagSeries bytes;
     LagSeries ages;
     LagSeries readers;
+    LagSeries key_ranges;
     epochs_behind_.clear();
     std::map<std::string, std::size_t> others;  // the index of each kind's series
     auto before = std::exchange(histories_, {});
@@ -353,10 +365,15 @@ void Sampler::publish(Lags lags, std::int64_t time_ms) {
             epochs_behind_.insert(lag.epochs_behind.begin(), lag.epochs_behind.end());
         if (!is_own) continue;
         if (lag.usable_readers) readers.emplace_back(bytes.back().first, static_cast<double>(*lag.usable_readers));
+        for (const auto& [range, unread] : lag.bytes_by_keys) {
+            const telemetry::Labels labels{
+                {"group", key.second}, {"keys", range.first}, {"table", lag.table}, {"worker", range.second}};
+            if (key_ranges.size() < kGroupsMax) key_ranges.emplace_back(labels, static_cast<double>(unread));
+        }
         extend(key, "", lag.bytes);
         for (const auto& [stream, unread] : lag.bytes_by_stream) extend(key, stream, unread);
     }
-    publish_lag_metrics(bytes, ages, readers);
+    publish_lag_metrics(bytes, ages, readers, key_ranges);
     for (auto& [key, lag] : lags) lag.bytes_by_stream.clear();
     lags_ = std::move(lags);
 }

@@ -49,7 +49,9 @@ struct GroupLag {
     std::optional<std::int64_t> oldest_ms;  // when the oldest unread event was stored; empty if none is, or unknown
     std::map<std::string, std::int64_t> bytes_by_stream;
     std::string place;  // identifies the first unread bytes; while it stays, so does `oldest_ms`
-    std::optional<std::size_t> usable_readers;  // only of a reader group
+    std::optional<std::size_t> usable_readers;                                  // only of a reader group
+    std::string table;                                                          // with the states of its workers
+    std::map<std::pair<std::string, std::string>, std::int64_t> bytes_by_keys;  // by a key range and its worker
     // Pravega's readers send no heartbeats, so only a change of their positions shows that they are alive.
     std::uint32_t pravega_place = 0;
     std::int64_t pravega_moved_ms = 0;

@@ -224,11 +224,19 @@ export interface GroupName {
   group: string;
 }
 
+export interface KeyRange {
+  min_key: number;
+  max_key: number;
+  worker: string | null;
+  unread_bytes: number;
+}
+
 export interface Group extends GroupName {
   subscription: "none" | "manual" | "checkpoint";
   unread_bytes: number;
   streams: { stream: string; unread_bytes: number; deleted: boolean }[];
   readers: { name: string; sends_heartbeats: boolean; segments: GroupSegment[] }[];
+  workers: { table: string | null; key_ranges: KeyRange[]; refusal: string | null } | null;
   usable_readers: number;
   unassigned: GroupSegment[];
 }
@@ -305,6 +313,7 @@ export interface Table {
   key_bytes: number;
   secondary_key_bytes: number;
   entries: number;
+  group?: string;
 }
 
 export interface TableEntry {

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The reader groups, and one group with its readers and its lag in each segment.
+// The reader groups, and one group with its readers or key ranges, and its lag in each segment.
 
-import { api, type Group, type GroupName, type GroupSegment, type SegmentLag, segmentName } from "./api";
+import { api, type Group, type GroupName, type GroupSegment, type KeyRange, type SegmentLag, segmentName } from "./api";
 import { bookmarksCard } from "./bookmarks";
 import { h, render } from "./dom";
-import { bytes, count, counted, dateTime, duration } from "./format";
+import { bytes, count, counted, dateTime, duration, keyRange } from "./format";
 import { deleteGroup, resetGroup } from "./group_actions";
 import { statusOf } from "./http";
 import { kafkaGroupsCard } from "./kafka_groups";
@@ -47,6 +47,12 @@ const READER_COLUMNS: Column<Group["readers"][number]>[] = [
   { title: "Segments", cell: (reader) => count(reader.segments.length), class: "number" },
 ];
 
+const RANGE_COLUMNS: Column<KeyRange>[] = [
+  { title: "Key range", cell: (range) => keyRange(range.min_key, range.max_key) },
+  { title: "Worker", cell: (range) => (range.worker === null ? badge("none", "warn") : h("bdi", {}, range.worker)) },
+  { title: "Lag", cell: (range) => bytes(range.unread_bytes), class: "number" },
+];
+
 export function groupPage(signal: AbortSignal, name: GroupName): Page {
   const title = `${name.scope}/${name.group}`;
   const actions = h("div", { class: "tools" });
@@ -54,6 +60,7 @@ export function groupPage(signal: AbortSignal, name: GroupName): Page {
   const [trouble, segments, readers] = [loading(), h("div"), h("div")];
   const showSegments = pagedTable(segments, "Lag by segment", LAG_COLUMNS, keyOfSegment);
   const showReaders = pagedTable(readers, "Readers", READER_COLUMNS, (reader) => reader.name);
+  const showRanges = pagedTable(readers, "Key ranges", RANGE_COLUMNS, (range) => String(range.min_key));
   const permissions = permissionsOn(name.scope, { group: name.group });
   const chart = lagChart(signal, "Unread", `group ${title}`);
   const body = h(
@@ -75,8 +82,10 @@ export function groupPage(signal: AbortSignal, name: GroupName): Page {
       );
       const deleted = group.streams.filter((one) => one.deleted);
       const advice = ["Run ", h("code", {}, `millrace group reset ${title} --to current`), ", or delete the group."];
+      const { table, refusal, key_ranges: ranges = [] } = group.workers ?? {};
       render(
         trouble,
+        !!refusal && h("p", { class: "problem" }, `The workers cannot run: ${refusal}`),
         deleted.length > 0 &&
           h(
             "p",
@@ -105,9 +114,11 @@ export function groupPage(signal: AbortSignal, name: GroupName): Page {
         ),
         tile("Oldest unread event", oldest < Infinity ? age(oldest) : "–", since),
         tile(
-          "Readers",
+          group.workers ? "Workers" : "Readers",
           count(group.readers.length),
-          `${counted(group.unassigned.length, "segment")} unassigned`,
+          ranges.length > 0
+            ? counted(ranges.length, "key range")
+            : `${counted(group.unassigned.length, "segment")} unassigned`,
           `the group can use ${count(group.usable_readers)}`,
         ),
         tile(
@@ -115,12 +126,15 @@ export function groupPage(signal: AbortSignal, name: GroupName): Page {
           group.subscription === "none" ? "No" : "Yes",
           `retention ${group.subscription === "none" ? "does not wait" : "waits"} for it`,
         ),
+        !!table && tile("States", h("a", { href: `#/tables/${table}` }, table)),
       );
       chart.add([group.unread_bytes], lagSamples(recent));
 
       const owners = new Map<string, Node>(group.unassigned.map((one) => [keyOfSegment(one), badge("none", "warn")]));
       for (const reader of group.readers) {
-        for (const one of reader.segments) owners.set(keyOfSegment(one), h("bdi", {}, reader.name));
+        // Several workers may read one segment.
+        for (const key of reader.segments.map(keyOfSegment))
+          owners.set(key, owners.has(key) ? h("span", {}, "several") : h("bdi", {}, reader.name));
       }
       const later = h("small", {}, "after its predecessors");
       showSegments(
@@ -131,7 +145,8 @@ export function groupPage(signal: AbortSignal, name: GroupName): Page {
         })),
       );
       const command = `millrace read ${group.streams[0]?.stream} --group ${title}`;
-      if (group.readers.length > 0) showReaders(group.readers);
+      if (ranges.length > 0) showRanges(ranges);
+      else if (group.readers.length > 0) showReaders(group.readers);
       else render(readers, empty("No readers", "Start one with ", h("code", {}, command), "."));
     },
     fail(error) {

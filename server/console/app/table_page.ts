@@ -101,7 +101,9 @@ export function tablePage(signal: AbortSignal, name: TableName): Page {
         tiles,
         tile("Entries", count(reply.entries)),
         tile("Partitions", count(reply.partitions)),
-        tile("Key limit", bytes(reply.key_bytes), secondary),
+        reply.group
+          ? tile("States of", h("a", { href: `#/groups/${reply.group}` }, reply.group), "only its workers change them")
+          : tile("Key limit", bytes(reply.key_bytes), secondary),
       );
       showEntries();
     },
