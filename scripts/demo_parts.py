@@ -87,10 +87,10 @@ def plot_steps(
         parts.append(f'<path d="{curve}V{floor}H{left}Z" fill="{colour}" fill-opacity="0.12"/>')
         parts.append(f'<path d="{curve}" fill="none" stroke="{colour}" stroke-width="2"/>')
     bottom = 35 + height + (len(panels) - 1) * pitch + 20
-    for seconds, label in marks:
+    for number, (seconds, label) in enumerate(marks):
         x = left + width * seconds / end
         parts.append(f'<path d="M{x:.0f} 28V{bottom - 20}" stroke="#b91c1c" stroke-dasharray="4 4"/>')
-        parts.append(f'<text x="{x + 6:.0f}" y="{35 + height - 8}" fill="#b91c1c">{label}</text>')
+        parts.append(f'<text x="{x + 6:.0f}" y="{35 + height - 8 - 18 * number}" fill="#b91c1c">{label}</text>')
     for seconds in range(0, int(end) + 1, 15 if end < 200 else 60):
         parts.append(
             f'<text x="{left + width * seconds / end:.0f}" y="{bottom}" text-anchor="middle">{seconds} s</text>'

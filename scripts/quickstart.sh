@@ -8,7 +8,7 @@
 # With --cluster, three nodes run instead of the server, and the killed node stays dead.
 # With --bookkeeper, the nodes use three of Apache's bookies instead of their own.
 # quickstart.sh --flink instead shows a Flink job that grows and shrinks with the load of a Kafka producer.
-# quickstart.sh --state shows C++ workers whose counts stay exact while their stream splits and one of them is killed.
+# quickstart.sh --state shows C++ workers that drain a backlog together, and count exactly although one is killed.
 # The variable MILLRACE names an executable or a release's tarball to use instead of building one.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
@@ -201,13 +201,13 @@ if [[ -n $state ]]; then
     } >"$work/build.log"
     announce "starting a server on $work/data"
     start_server 0 0 0
-    announce "counting the readings of each machine while their rate rises eightfold (about a minute)"
+    announce "counting the readings of each machine while a backlog builds up (about a minute)"
     MILLRACE=$millrace python3 -B "$root/scripts/state_demo.py" "$work" "$root/build/state.svg" &
     demo=$!
     wait "$demo"
     demo='' finished=yes
     say
-    say "The stream split, workers joined, one was killed, and every count is exact."
+    say "Workers joined and drained the backlog, one was killed, and every count is exact."
     say "The plot is in $root/build/state.svg. docs/use/telemetry.md explains it."
     exit
 fi

@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """state_demo.py WORK_DIRECTORY PLOT_FILE: the steps of `quickstart.sh --state` after the builds.
 
-Sends readings to the gateway of WORK_DIRECTORY/telemetry while their rate rises eightfold. It starts a counter for each
-segment, and kills one at the peak. Then it checks every count and every alert, and plots the run. MILLRACE names the
-executable, and MILLRACE_CONTROLLER a running server.
+Sends readings to the gateway of WORK_DIRECTORY/telemetry, until its one slow counter has a backlog. It starts more
+counters, and kills one while they drain the backlog. Then it checks every count and every alert, and plots the run.
+MILLRACE names the executable, and MILLRACE_CONTROLLER a running server.
 """
 
 import collections
@@ -21,17 +21,16 @@ from typing import NamedTuple
 from demo_parts import PATIENCE_S, Load, exit_on_signals, millrace, plot_steps, say, wait_for
 
 MACHINES = 100
-LOW, HIGH = 1000, 8000
-# A split aims at 80% of the target, so HIGH needs four segments.
-TARGET = 2600
-WORKERS = 4
+# A counter handles a little under 1,000 readings a second.
+LOW, HIGH = 500, 2500
+BACKLOG = 25_000
+WORKERS = 6
 PLATEAU_S = 8
 
 
 class Sample(NamedTuple):
     seconds: float
     load: int
-    segments: int
     workers: int
     uncounted: int
 
@@ -42,17 +41,15 @@ def machine_of(number: int) -> str:
 
 
 def counts() -> dict[str, int]:
-    rows = (line.split() for line in millrace("table", "list", "fleet/counts").splitlines())
-    return {row[0]: int(row[1]) for row in rows if row[0].startswith("machine-")}
+    return {name: int(count) for name, count in map(str.split, millrace("table", "list", "fleet/counts").splitlines())}
 
 
 class Demo:
     def __init__(self, work: Path, stack: contextlib.ExitStack) -> None:
         self.work, self.stack = work, stack
         self.processes: dict[str, subprocess.Popen[str]] = {}
-        self.counters = 0
         self.samples: list[Sample] = []
-        self.killed_at = 0.0
+        self.marks: list[tuple[float, str]] = []
 
     def start(self, name: str, program: str, *arguments: str) -> subprocess.Popen[str]:
         log = self.stack.enter_context((self.work / f"{name}.log").open("w"))
@@ -62,21 +59,15 @@ class Demo:
         self.processes[name] = process
         return process
 
-    def add_counter(self) -> None:
-        self.counters += 1
-        self.start(f"counter{self.counters}", "counter")
-
     def wait_for(self, what: str, condition: Callable[[], object]) -> None:
         wait_for(what, condition, self.processes, self.work)
 
     def connect(self) -> socket.socket:
         """Creates the streams, starts the gateway and the first counter, and returns a connection to the gateway."""
         millrace("scope", "create", "fleet")
-        create = ("stream", "create", "fleet/readings", "--target-rate", f"{TARGET}events/s")
-        say(f"millrace {' '.join(create)}")
-        millrace(*create)
+        millrace("stream", "create", "fleet/readings", "--segments", "1")
         millrace("stream", "create", "fleet/alerts")
-        self.add_counter()
+        self.start("counter1", "counter", "--slow")
         self.wait_for("the counter's table", lambda: "counts" in millrace("table", "list", "fleet"))
         gateway = self.start("gateway", "gateway", "0")
         assert gateway.stdout
@@ -92,30 +83,35 @@ class Demo:
 
         def sample() -> Sample:
             group = json.loads(millrace("group", "describe", "fleet/counter", "--output", "json"))
-            held = [len(reader["segments"]) for reader in group["readers"]]
-            segments, workers = sum(held) + len(group["unassigned"]), sum(count > 0 for count in held)
-            while self.counters < min(segments, WORKERS):
-                self.add_counter()
+            workers = len({one["worker"] for one in (group["workers"] or {}).get("key_ranges", ())} - {None})
             counted = sum(counts().values())
-            now = Sample(time.monotonic() - began, load.rate, segments, workers, max(0, load.written - counted))
-            if not self.samples or now[1:4] != self.samples[-1][1:4]:
-                say(f"{now.seconds:7.0f} {now.load:11,} {now.segments:9} {now.workers:8}")
+            now = Sample(time.monotonic() - began, load.rate, workers, max(0, load.written - counted))
+            if not self.samples or now[1:3] != self.samples[-1][1:3]:
+                say(f"{now.seconds:7.0f} {now.load:11,} {now.workers:8} {now.uncounted:8,}")
             self.samples.append(now)
             return now
 
-        def phase(what: str, is_reached: Callable[[Sample], bool]) -> None:
-            self.wait_for(what, lambda: is_reached(sample()))
-            end = self.samples[-1].seconds + PLATEAU_S
+        def plateau() -> None:
+            end = sample().seconds + PLATEAU_S
             self.wait_for("the end of the phase", lambda: sample().seconds > end)
 
-        say("seconds  readings/s  segments  workers")
-        phase("the first worker", lambda now: now.workers == 1)
+        def mark(what: str) -> None:
+            say(f"{'':40}{what}")
+            self.marks.append((time.monotonic() - began, what))
+
+        say("seconds  readings/s  workers  backlog")
+        plateau()
         load.rate = HIGH
-        phase("the stream to split", lambda now: now.workers == WORKERS)
-        say(f"{'':40}kill -9 of the first worker")
+        self.wait_for("a backlog", lambda: sample().uncounted > BACKLOG)
+        mark(f"{WORKERS - 1} more start")
+        for number in range(2, WORKERS + 1):
+            self.start(f"counter{number}", "counter", "--slow")
+        self.wait_for("the backlog to shrink", lambda: sample().uncounted < BACKLOG * 3 / 4)
+        mark("a worker is killed")
         self.processes.pop("counter1").kill()
-        self.killed_at = time.monotonic() - began
-        phase("the takeover", lambda now: now.workers < WORKERS)
+        # A worker commits once a second.
+        self.wait_for("the backlog to drain", lambda: sample().uncounted < 2 * HIGH)
+        plateau()
         load.rate = 0
         load.join()
         connection.shutdown(socket.SHUT_WR)
@@ -141,14 +137,13 @@ class Demo:
         say(f"{readings:,} readings of {len(sent)} machines: every count is exact, and so are {len(alerts)} alerts")
 
     def plot(self) -> str:
-        seconds, load, segments, workers, uncounted = zip(*self.samples, strict=True)
+        seconds, load, workers, uncounted = zip(*self.samples, strict=True)
         panels = (
             ("Load of the gateway, in readings a second", "#555555", load),
-            ("Segments of the stream", "#1f6fb2", segments),
-            ("Workers that have a segment", "#c2570c", workers),
-            ("Readings that the table does not count yet", "#15803d", uncounted),
+            ("Workers that share the stream's one segment", "#c2570c", workers),
+            ("Backlog: readings that the table does not count yet", "#15803d", uncounted),
         )
-        return plot_steps(seconds, panels, [(self.killed_at, "a worker is killed")])
+        return plot_steps(seconds, panels, self.marks)
 
 
 def main() -> None:

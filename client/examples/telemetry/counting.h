@@ -7,8 +7,10 @@
 
 #include <algorithm>
 #include <cctype>
+#include <chrono>
 #include <memory>
 #include <string>
+#include <thread>
 
 namespace telemetry {
 
@@ -32,15 +34,21 @@ inline millrace::Result<void> count_reading(const millrace::Event&, millrace::Ke
 
 // Joins the group SCOPE/counter, which counts the readings of each machine in SCOPE/readings into the table
 // SCOPE/counts. Every thousandth reading of a machine goes to SCOPE/alerts. Both streams must exist.
+// Each reading takes `delay` longer, as if the handler asked another service about it.
 inline millrace::Result<std::unique_ptr<millrace::StateWorker>> join_counters(millrace::Client& client,
-                                                                              const std::string& scope) {
+                                                                              const std::string& scope,
+                                                                              std::chrono::milliseconds delay = {}) {
     const millrace::GroupName group{scope, "counter"};
     MR_TRY_VOID(client.groups().create(group, {.streams = {{{scope, "readings"}}}}));
     const auto key = [](const millrace::Event& event) { return machine_of(millrace::as_text(event.payload)); };
+    const auto handle = [delay](const millrace::Event& event, millrace::KeyContext& machine) {
+        std::this_thread::sleep_for(delay);
+        return count_reading(event, machine);
+    };
     return client.groups().join_with_state(group, {.table = {scope, "counts"},
                                                    .outputs = {{scope, "alerts"}},
                                                    .key = key,
-                                                   .handle = count_reading,
+                                                   .handle = handle,
                                                    .takeover_timeout = std::chrono::seconds{3}});
 }
 
