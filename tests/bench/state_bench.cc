@@ -4,6 +4,7 @@
 // its figures as JSON. The figure `sum` adds up the count that each event has left, so it shows any wrong state.
 #include <cstring>
 #include <iostream>
+#include <thread>
 
 #include "client/access/connector.h"
 #include "client/keyed/worker_core.h"
@@ -71,8 +72,13 @@ Result<void> cost_with_state(client::ClientCore& core, const std::string& group,
     const auto run = [&](auto step) { return client::block_on<void>(core.home, [&] { return (*worker.*step)(); }); };
     const double before = cpu_seconds(::getpid());
     for (long committed = 0; committed < events;) {
-        if (worker->gather(core.runtime.clock.uptime()).value() != StateWorker::Outcome::kWorked)
-            worker->member().inbox().wait(1s);
+        const bool has_work = worker->gather().value() == StateWorker::Outcome::kWorked;
+        if (!has_work) worker->doorbell().wait(1s);
+        if (worker->has_moves()) {
+            run(&WorkerCore::move_ranges).value();
+            continue;
+        }
+        if (!has_work) continue;
         if (worker->lacks_rows()) run(&WorkerCore::load).value();
         worker->handle().value();
         if (!worker->is_commit_due() && tally.events < std::min(committed + kCommitEvents, events)) continue;
@@ -119,14 +125,39 @@ Result<void> count(const std::string& controller, const std::string& group, long
     for (;;) MR_TRY_VOID(worker->process(1s));
 }
 
+// One of several workers. It prints its progress at its first event and then every 100 ms, and never ends.
+Result<void> share(const std::string& controller, const std::string& group, std::chrono::microseconds delay) {
+    MR_TRY(const auto client, Client::create({.controller = controller}));
+    Tally tally;
+    StateOptions options = counting(group, tally);
+    if (delay > 0us) {
+        options.handle = [delay, count = options.handle](const Event& event, KeyContext& context) {
+            std::this_thread::sleep_for(delay);
+            return count(event, context);
+        };
+    }
+    MR_TRY(const auto worker, client->groups().join_with_state({"bench", group}, options));
+    SteadyClock::time_point printed_at;
+    for (long printed = 0;;) {
+        MR_TRY_VOID(worker->process(100ms));
+        if (tally.events == printed || SteadyClock::now() < printed_at + 100ms) continue;
+        printed = tally.events;
+        printed_at = SteadyClock::now();
+        std::cout << R"({"at": )" << std::fixed << seconds_between({}, printed_at) << R"(, "events": )" << printed
+                  << "}" << std::endl;
+    }
+}
+
 Result<void> run_mode(const std::vector<std::string>& words) {
     const auto number = [&](std::size_t at) { return std::strtol(words[at].c_str(), nullptr, 10); };
     if (words.size() == 4 && words[0] == "read") return cost_without_state(words[1], words[2], number(3));
     if (words.size() == 4 && words[0] == "count") return count(words[1], words[2], number(3));
+    if (words.size() == 4 && words[0] == "share") return share(words[1], words[2], number(3) * 1us);
     if (words.size() == 5 && words[0] == "cost")
         return cost_with_state(words[1], words[2], number(3), static_cast<std::size_t>(number(4)));
     return Error{ErrorCode::kInvalidArgument,
-                 "usage: millrace_state_bench read|count|cost HOST:PORT GROUP EVENTS [MEMORY_BYTES of cost]"};
+                 "usage: millrace_state_bench read|count|cost HOST:PORT GROUP EVENTS [MEMORY_BYTES of cost], or share "
+                 "HOST:PORT GROUP DELAY_US"};
 }
 
 }  // namespace

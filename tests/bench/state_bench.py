@@ -1,22 +1,29 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""state_bench.py DIRECTORY: one worker counts events of 100 bytes by key, exactly once, in states of 16 bytes.
+"""state_bench.py DIRECTORY: workers count events of 100 bytes by key, exactly once, in states of 16 bytes.
 
   cost      The CPU time of client and server for an event: without state, with 5,000 keys, with 100,000 keys, and with
             a cache for a tenth of those. A commit follows each 100,000 events.
   rate      The rate at 100,000 keys, compared with Kafka Streams on Kafka.
   takeover  A worker with many keys is killed, and a new one counts an event for each of 10,000. The same comparison.
+  field     Four workers count by a field that is not the routing key. The same comparison, with four threads.
+  backlog   16 workers and one drain a segment, and take 1 ms for each event.
+  workers   The CPU time of one and of four workers together with the server. Compare it with that of another build.
 
 Each run checks its counts. MILLRACE names the executable.
 """
 
 import argparse
+import bisect
 import collections
 import itertools
 import json
+import math
 import random
+import struct
 import subprocess
 import tempfile
+import time
 from collections.abc import Iterable, Sequence
 from unittest import mock
 
@@ -25,7 +32,9 @@ from figures import BenchParser, Figures, positive, rotated
 from process import cpu_seconds
 
 from lib import ROOT, kafka
+from lib.harness import wait_for
 from lib.kafka import KafkaCase, Program
+
 from local_cluster.maven import libraries
 
 PARTITIONS = 4
@@ -54,6 +63,7 @@ class Run(KafkaCase):
     def __init__(self, directory: str) -> None:
         super().__init__()
         self.directory = self.enterContext(tempfile.TemporaryDirectory(dir=directory))
+        self.is_routed = True
 
     def create(self, name: str) -> None:
         raise NotImplementedError
@@ -103,17 +113,18 @@ class Run(KafkaCase):
 
 class Ours(Run):
     name = "Millrace"
+    segments = PARTITIONS
 
     def start(self) -> None:
         self.process = self.kafka_server().process
         self.cli("scope", "create", "bench")
 
     def create(self, name: str) -> None:
-        self.cli("stream", "create", f"bench/{name}", "--segments", PARTITIONS)
+        self.cli("stream", "create", f"bench/{name}", "--segments", self.segments)
         self.cli("group", "create", f"bench/{name}", name, "--checkpoint-interval", 0)
 
     def write(self, name: str, lines: bytes) -> None:
-        self.cli("write", f"bench/{name}", "--key-field", 1, stdin=lines)
+        self.cli("write", f"bench/{name}", *(("--key-field", 1) if self.is_routed else ()), stdin=lines)
 
     def command(self, mode: str, name: str, *numbers: int) -> list[str]:
         # Otherwise the worker would pay for the tiering of its input.
@@ -138,6 +149,41 @@ class Ours(Run):
         self.assertEqual(figures["sum"], expected if memory else 0, "the counts are wrong")
         return figures["cpu"] * 1e6 / events, server * 1e6 / events
 
+    def drain(self, workers: int, events: int, delay_us: int = 0) -> dict[str, float]:
+        """Starts one worker, and the others after its first event. The rate is that of the second half."""
+        self.fill("shared", 100_000, events)
+        command = self.command("share", "shared", delay_us)
+        before = cpu_seconds(self.process.pid)
+        programs = [self.program("worker0", command)]
+        wait_for(programs[0].events, "the first event")
+        joined = time.monotonic()
+        programs += [self.program(f"worker{number}", command) for number in range(1, workers)]
+
+        def handled(until: float) -> int:
+            return sum(max((at["events"] for at in one.events() if at["at"] <= until), default=0) for one in programs)
+
+        programs[0].wait_for(lambda: handled(time.monotonic()) >= events, "all events", RUN_S)
+        programs[0].wait_for(lambda: self.cli_json("group", "describe", "bench/shared")["unread_bytes"] == 0, "the end")
+        cpu = sum(cpu_seconds(process.pid) for process in (self.process, *(one.process for one in programs))) - before
+        rows = self.cli("table", "list", "bench/shared", "--hex", "--prefix", b"k".hex()).decode().splitlines()
+        counts = (struct.unpack_from("=q", bytes.fromhex(row.split()[1]))[0] for row in rows)
+        self.assertEqual(sum(counts), events, "the counts are wrong")
+        times = sorted(at["at"] for one in programs for at in one.events())
+        half = times[bisect.bisect_left(times, events / 2, key=handled)]
+        return {
+            "rate": (events - handled(half)) / (times[-1] - half),
+            "cpu": cpu * 1e6 / events,
+            "first": min((one.events()[0]["at"] - joined for one in programs[1:] if one.events()), default=math.inf),
+        }
+
+    def field(self, arguments: argparse.Namespace) -> float:
+        self.is_routed = False
+        return self.drain(PARTITIONS, arguments.millions * 1_000_000)["rate"]
+
+    def backlog(self, workers: int, seconds: int) -> dict[str, float]:
+        self.segments = 1
+        return self.drain(workers, workers * seconds * 1000, 1000)
+
 
 class Theirs(Run):
     name = "Kafka Streams"
@@ -151,7 +197,12 @@ class Theirs(Run):
         """The first write creates the topic."""
 
     def write(self, name: str, lines: bytes) -> None:
-        kafka.kcat(self.brokers, "-P", "-t", name, "-K", " ", "-X", "enable.idempotence=true", stdin=lines)
+        key = ("-K", " ") if self.is_routed else ()
+        kafka.kcat(self.brokers, "-P", "-t", name, *key, "-X", "enable.idempotence=true", stdin=lines)
+
+    def field(self, arguments: argparse.Namespace) -> float:
+        self.is_routed = False
+        return self.rate(arguments)
 
     def worker(self, name: str, events: int, end: int) -> Program:
         settings = {
@@ -164,6 +215,8 @@ class Theirs(Run):
             # A successor with the same id gets the partitions at once.
             "group.instance.id": "worker",
         }
+        if not self.is_routed:
+            settings |= {"count.by.field": "true", "num.stream.threads": PARTITIONS}
         jars = libraries(ROOT / "tests/system/kafka/programs/streams", ROOT / "build/kafka-programs/streams")
         command = ["java", "-Xmx1g", kafka.QUIET, f"-Djava.io.tmpdir={self.directory}", "-cp", f"{jars}/*"]
         command += [ROOT / "tests/bench/streams/CountKeys.java", self.properties("streams.properties", settings)]
@@ -193,8 +246,22 @@ def costs(arguments: argparse.Namespace, figures: Figures) -> None:
                 figures.add("cost", f"{side}'s CPU, {name} / without state", cost / base, at_most=targets[side])
 
 
+def backlog(arguments: argparse.Namespace, figures: Figures) -> None:
+    one, many = (measure(Ours, arguments.directory, "backlog", count, arguments.seconds) for count in (1, 16))
+    figures.add("backlog", "events/s of one worker", one["rate"])
+    figures.add("backlog", "16 workers / one", many["rate"] / one["rate"], at_least=13)
+    figures.add("backlog", "seconds until a new worker's first event", many["first"], at_most=3)
+
+
+def workers(arguments: argparse.Namespace, figures: Figures) -> None:
+    for count in (1, PARTITIONS):
+        found = measure(Ours, arguments.directory, "drain", count, arguments.millions * 1_000_000)
+        figures.add("workers", f"us of the server and {count} workers", found["cpu"])
+
+
 def compare(scenario: str, kinds: Sequence[type], arguments: argparse.Namespace, figures: Figures) -> None:
-    unit, target = ("events/s", {"at_least": 2}) if scenario == "rate" else ("seconds", {})
+    least = {"rate": 2, "field": 5}.get(scenario)
+    unit, target = ("events/s", {"at_least": least}) if least else ("seconds", {})
     found = {kind: measure(kind, arguments.directory, scenario, arguments) for kind in kinds}
     for kind, value in found.items():
         figures.add(scenario, f"{unit}, {kind.name}", value)
@@ -202,15 +269,18 @@ def compare(scenario: str, kinds: Sequence[type], arguments: argparse.Namespace,
 
 
 def main() -> None:
-    parser = BenchParser(__doc__, ("cost", "rate", "takeover"))
+    parser = BenchParser(__doc__, ("cost", "rate", "takeover", "field", "backlog", "workers"))
     parser.add_argument("--cost-millions", type=positive, default=3, help="of events for the costs; default: 3")
-    parser.add_argument("--millions", type=positive, default=20, help="of events for the rate; default: 20")
+    parser.add_argument("--millions", type=positive, default=20, help="of events for the rates; default: 20")
+    parser.add_argument(
+        "--seconds", type=positive, default=20, help="of work in the backlog, for each worker; default: 20"
+    )
     parser.add_argument("--keys", type=positive, default=10_000_000, help="for the takeover; default: 10,000,000")
     arguments = parser.parse()
     figures = Figures(arguments.json)
     for number, scenario in itertools.product(range(arguments.rounds), arguments.scenarios):
-        if scenario == "cost":
-            costs(arguments, figures)
+        if alone := {"cost": costs, "backlog": backlog, "workers": workers}.get(scenario):
+            alone(arguments, figures)
         else:
             compare(scenario, rotated((Ours, Theirs), number), arguments, figures)
     figures.summary()

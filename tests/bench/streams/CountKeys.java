@@ -2,6 +2,7 @@
 
 import java.io.FileReader;
 import java.nio.ByteBuffer;
+import java.util.Arrays;
 import java.util.Locale;
 import java.util.Properties;
 import java.util.concurrent.CountDownLatch;
@@ -17,10 +18,11 @@ import org.apache.kafka.streams.processor.StateRestoreListener;
 /**
  * CountKeys SETTINGS EVENTS END: does with Kafka Streams what `millrace_state_bench count` does. The topic has the name
  * of the application, and END records. The clock starts when the first store begins its restoration, so it leaves out
- * Java's start and the rebalance.
+ * Java's start and the rebalance. With the setting `count.by.field`, it counts by the start of each value.
  */
 public final class CountKeys implements StateRestoreListener {
     private static final int STATE_BYTES = 16;
+    private static final int KEY_BYTES = 9;
 
     private final long wanted;
     private final CountDownLatch handled = new CountDownLatch(1);
@@ -45,7 +47,11 @@ public final class CountKeys implements StateRestoreListener {
         String name = settings.getProperty(StreamsConfig.APPLICATION_ID_CONFIG);
         CountKeys counter = new CountKeys(Long.parseLong(arguments[1]));
         StreamsBuilder builder = new StreamsBuilder();
-        builder.<byte[], byte[]>stream(name).groupByKey().aggregate(() -> new byte[STATE_BYTES], counter::count);
+        var input = builder.<byte[], byte[]>stream(name);
+        var groups = settings.containsKey("count.by.field")
+                ? input.groupBy((key, value) -> Arrays.copyOf(value, KEY_BYTES))
+                : input.groupByKey();
+        groups.aggregate(() -> new byte[STATE_BYTES], counter::count);
 
         KafkaStreams streams = new KafkaStreams(builder.build(), settings);
         streams.setGlobalStateRestoreListener(counter);
@@ -70,7 +76,7 @@ public final class CountKeys implements StateRestoreListener {
                 .sum();
     }
 
-    private byte[] count(byte[] key, byte[] value, byte[] state) {
+    private synchronized byte[] count(byte[] key, byte[] value, byte[] state) {
         long count = ByteBuffer.wrap(state).getLong() + 1;
         sum += count;
         if (++events == wanted / 2) {
@@ -82,7 +88,7 @@ public final class CountKeys implements StateRestoreListener {
         return ByteBuffer.allocate(STATE_BYTES).putLong(count).array();
     }
 
-    private void print() {
+    private synchronized void print() {
         double seconds = began == 0 ? 0 : (ended - began) / 1e9;
         double rate = (wanted - wanted / 2) * 1e9 / (ended - half);
         System.out.printf(Locale.ROOT, "{\"seconds\": %f, \"rate\": %f, \"sum\": %d}%n", seconds, rate, sum);
