@@ -1,14 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// state_worker CONTROLLERS MEMORY_BYTES [counter]: a worker for the system tests. Its state depends on the order of
-// events, and is sometimes removed. With `counter`, it is the worker of the README instead. A line "SIGNAL TEXT" on
-// stdin makes it send itself that signal when its client next logs the text, which aims a fault at a step of a commit.
-// It closes at the end of stdin.
+// state_worker CONTROLLERS MEMORY_BYTES [counter|sums]: a worker for the system tests. Its state depends on the order
+// of events, and is sometimes removed. With `counter`, it is the worker of the README instead. With `sums`, it slowly
+// adds up the numbers of each key of a topic.
+// A line "SIGNAL TEXT" on stdin makes it send itself that signal when its client next logs the text, which aims a fault
+// at a step of a commit. It closes at the end of stdin.
 #include <unistd.h>
 
 #include <atomic>
 #include <csignal>
 #include <iostream>
+#include <map>
 #include <mutex>
 #include <thread>
 
@@ -58,25 +60,34 @@ Result<void> count_reading(const Event&, KeyContext& key) {
     return count % 10 == 0 ? key.write(0, key.name, key.name + " " + *key.state) : ok();
 }
 
+Result<void> add_slowly(const Event& event, KeyContext& key) {
+    std::this_thread::sleep_for(std::chrono::milliseconds{4});
+    const std::string number{as_text(event.payload)};
+    key.state = std::to_string(std::stol(key.state.value_or("0")) + std::stol(number));
+    return key.write(0, key.name, number);
+}
+
+std::string first_word(const Event& event) {
+    const std::string_view text = as_text(event.payload);
+    return std::string{text.substr(0, text.find(' '))};
+}
+
 struct Job {
     GroupName group;
     TableName table;
     StreamName output;
     Result<void> (*handle)(const Event&, KeyContext&);
+    std::string (*key)(const Event&);
 };
 
 Result<void> work(const std::string& controllers, std::size_t memory, const Job& job, Trap& trap,
                   const std::atomic<bool>& closes) {
     const auto log = [&trap](LogLevel level, std::string_view line) { trap.look_at(level, line); };
     MR_TRY(const auto client, Client::create({.controller = controllers, .log = log}));
-    const auto key = [](const Event& event) {
-        const std::string_view text = as_text(event.payload);
-        return std::string{text.substr(0, text.find(' '))};
-    };
     MR_TRY(const auto worker,
            client->groups().join_with_state(job.group, {.table = job.table,
                                                         .outputs = {job.output},
-                                                        .key = key,
+                                                        .key = job.key,
                                                         .handle = job.handle,
                                                         .memory_bytes = memory,
                                                         .commit_interval = std::chrono::milliseconds{500},
@@ -90,23 +101,25 @@ Result<void> work(const std::string& controllers, std::size_t memory, const Job&
 }  // namespace millrace
 
 int main(int count, char** arguments) {
-    if (count != 3 && (count != 4 || std::string_view{arguments[3]} != "counter")) {
-        std::cerr << "usage: millrace_state_worker CONTROLLERS MEMORY_BYTES [counter]\n";
+    using namespace millrace;
+    const std::map<std::string, Job> jobs{
+        {"", {{"s", "g"}, {"s", "states"}, {"s", "results"}, advance, first_word}},
+        {"counter", {{"fleet", "counter"}, {"fleet", "counts"}, {"fleet", "alerts"}, count_reading, first_word}},
+        {"sums", {{"s", "g"}, {"s", "states"}, {"s", "results"}, add_slowly, nullptr}}};
+    const auto job = jobs.find(count == 4 ? arguments[3] : "");
+    if (count < 3 || count > 4 || job == jobs.end()) {
+        std::cerr << "usage: millrace_state_worker CONTROLLERS MEMORY_BYTES [counter|sums]\n";
         return 2;
     }
-    millrace::log_line::set_level(millrace::log_line::Level::kDebug);
-    millrace::Trap trap;
+    log_line::set_level(log_line::Level::kDebug);
+    Trap trap;
     std::atomic<bool> closes = false;
     std::thread commands{[&] {
         int signal = 0;
         for (std::string text; std::getline(std::cin >> signal >> std::ws, text);) trap.set(signal, text);
         closes = true;
     }};
-    const auto job =
-        count == 3
-            ? millrace::Job{{"s", "g"}, {"s", "states"}, {"s", "results"}, millrace::advance}
-            : millrace::Job{{"fleet", "counter"}, {"fleet", "counts"}, {"fleet", "alerts"}, millrace::count_reading};
-    const auto done = millrace::work(arguments[1], std::strtoul(arguments[2], nullptr, 10), job, trap, closes);
+    const auto done = work(arguments[1], std::strtoul(arguments[2], nullptr, 10), job->second, trap, closes);
     if (!done) std::cerr << done.error().to_string() << std::endl;
     // The other thread may still wait for a command.
     std::_Exit(done ? 0 : 1);

@@ -2,7 +2,6 @@
 """The commands of docs/use/diagnosis.md: lag by segment, hot segments and keys, one key's events, and group skip."""
 
 import json
-import re
 import struct
 import subprocess
 import time
@@ -12,10 +11,9 @@ from contextlib import closing
 
 from lib import raw_frames
 from lib.harness import PATIENCE_S, wait_for
-from lib.kafka import KafkaCase, Program, kcat
+from lib.kafka import KafkaCase, kcat
 from lib.raw_frames import utf
 from lib.shell_user import ShellTest
-from lib.state_workers import WORKER
 
 
 class StreamCase(ShellTest):
@@ -244,34 +242,6 @@ class SkipTest(StreamCase):
         for _ in range(2):
             self.assertEqual(self.done(self.skip(0)).out, b"a\n")
             self.assertEqual(self.json("group", "describe", "s/g")["unassigned"][0]["offset"], 9)
-
-    def test_a_worker_prints_the_command_that_skips_its_bad_event(self):
-        self.lines("stream", "create", "s/events", "--partitions", "1")
-        self.lines("stream", "create", "s/results")
-        self.lines("group", "delete", "s/g", "--yes")
-        self.lines("group", "create", "s/g", "events")
-        keys = (b"k", b"k\0", b"k" * 100, b"#millrace-group")
-        lines = [b"%s %d" % (key, number) for number, key in enumerate(keys, 1)]
-        lines.insert(2, b"bad\x01 text")
-        self.lines("write", "s/events", "--key-field", "1", stdin=b"\n".join(lines))
-
-        def start(name):
-            worker = Program(self.path(name), [WORKER, self.running.controller, "65536"])
-            self.addCleanup(worker.close)
-            return worker
-
-        def state(key):
-            return self.cli("table", "get", "s/states", "--hex", key.hex())
-
-        first = start("first")
-        self.assertEqual(first.process.wait(PATIENCE_S), 1)
-        (command,) = re.findall(r"the key 'bad.*x01'.*`millrace (.*)`", first.err.read_text())
-        self.assertEqual(self.lines(*command.split()), ["bad\x01 text"])
-        second = start("second")
-        second.wait_for(lambda: state(keys[-1]).out == b"34\n", "the last state")
-        second.finish()
-        self.assertEqual([self.done(state(key)).out for key in keys], [b"31\n", b"32\n", b"33\n", b"34\n"])
-        self.refused(state(b"k\0\0"), 1, "has no key")
 
     def test_another_event_at_a_skipped_place_is_delivered(self):
         self.act_as_pravega((6, utf("#skip.s/t/0@9~12345") + struct.pack(">q", 30_000)))

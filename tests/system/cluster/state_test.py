@@ -1,20 +1,18 @@
 # SPDX-License-Identifier: Apache-2.0
-"""States and output stay exact on three nodes, with a fault aimed at each step of a worker's commit.
+"""The states and the output of the workers of ../state_worker.cc stay exact on three nodes."""
 
-The workers are those of ../state_worker.cc. The stream splits or merges after each fault. The test compares the table
-and the output with one plain pass over the input.
-"""
-
+import collections
 import itertools
-import json
 import os
 import signal
+import struct
 import subprocess
 import unittest
 
-from lib.harness import PATIENCE_S, spawn, succeed, wait_for
-from lib.kafka import Program
-from lib.nodes import ClusterCase
+from lib import ROOT
+from lib.harness import PATIENCE_S, spawn, wait_for
+from lib.kafka import KafkaCase, java, kcat
+from lib.nodes import needs_zookeeper
 from lib.state_workers import APPLIED, APPLYING, DECIDED, RECOVERING, STAGED, STAGING, WORKER, line_of, wrong_keys
 
 from demo_parts import Load
@@ -22,31 +20,24 @@ from demo_parts import Load
 STEPS = (STAGING, STAGED, DECIDED, APPLYING, APPLIED)
 
 
-class StateTest(ClusterCase):
+@needs_zookeeper
+class WorkersCase(KafkaCase):
+    JOB = ()
+
     def setUp(self):
         super().setUp()
-        self.nodes = self.cluster("--containers", "6").start()
+        self.nodes = self.kafka_cluster("--containers", "6")
         self.cli("scope", "create", "s")
-        self.cli("stream", "create", "s/events", "--segments", "3")
         self.cli("stream", "create", "s/results", "--segments", "2")
-        self.cli("table", "create", "s/states", "--partitions", "16")
-        self.cli("group", "create", "s/g", "events")
-        words = ("write", "s/events", "--key-field", "1", "--retry-timeout", "2m")
-        self.writer = spawn(*words, controller=self.nodes.controllers, stdin=subprocess.PIPE, text=True)
-        self.addCleanup(self.writer.wait)
-        self.addCleanup(self.writer.kill)
-        self.feeder = Load(self.writer.stdin, 500, line_of)
-        self.feeder.start()
         self.workers, self.started = [], 0
-        self.shapes = itertools.cycle((4, 2, 5, 3))
 
     def cli(self, *arguments):
-        return succeed(*arguments, "--timeout", str(PATIENCE_S), controller=self.nodes.controllers).decode()
+        return super().cli(*arguments, "--timeout", PATIENCE_S).decode()
 
-    def readers(self):
-        """Returns the segments of each worker in the group, by its process id."""
-        described = json.loads(self.cli("group", "describe", "s/g", "--output", "json"))
-        return {int(reader["name"]): reader["segments"] for reader in described["readers"]}
+    def owners(self):
+        """Returns the process ids of the workers that have a key range."""
+        workers = self.cli_json("group", "describe", "s/g")["workers"] or {"key_ranges": []}
+        return {int(one["worker"]) for one in workers["key_ranges"] if one["worker"]}
 
     def wait_for(self, condition, what):
         def look():
@@ -56,16 +47,16 @@ class StateTest(ClusterCase):
 
         return wait_for(look, what, pause_s=0.3)
 
-    def fill_group(self):
-        """Returns when two workers have segments. Every second one has the smallest cache."""
-        while len(self.workers) < 2:
+    def fill_group(self, count=2):
+        """Returns when the first worker has a key range. Every second one has the smallest cache."""
+        while len(self.workers) < count:
             self.started += 1
             memory = 64 * 1024 * (1024 if self.started % 2 else 1)
-            worker = Program(self.path(f"worker{self.started}"), [WORKER, self.nodes.controllers, str(memory)])
-            self.addCleanup(worker.close)
-            self.workers.append(worker)
+            command = [WORKER, self.controller, str(memory), *self.JOB]
+            self.workers.append(self.program(f"worker{self.started}", command))
         pids = {worker.process.pid for worker in self.workers}
-        self.wait_for(lambda: {pid for pid, held in self.readers().items() if held} == pids, "two busy workers")
+        owners = self.wait_for(lambda: pids & self.owners(), "a busy worker")
+        self.workers.sort(key=lambda worker: worker.process.pid not in owners)
 
     def arm(self, worker, number, step):
         """Returns a function that waits until the worker has sent itself the signal."""
@@ -89,6 +80,73 @@ class StateTest(ClusterCase):
         worker.process.send_signal(signal.SIGCONT)
         self.workers.append(worker)
 
+    def wait_for_takeover(self, worker):
+        self.wait_for(lambda: worker.process.pid not in self.owners(), "the takeover")
+
+    def finish(self):
+        self.wait_for(lambda: self.cli_json("group", "describe", "s/g")["unread_bytes"] == 0, "all events")
+        for worker in self.workers:
+            worker.finish()
+        self.cli("stream", "seal", "s/results")
+
+
+class ProducersTest(WorkersCase):
+    JOB = ("sums",)
+
+    def test_every_record_of_ordinary_producers_counts_once(self):
+        self.create_topic("events", 2)
+        self.cli("group", "create", "s/g", "kafka/events")
+        producer = self.program("java", java(ROOT / "tests/system/kafka/java/LongKeys.java", self.brokers, "events"))
+        numbers, sums = itertools.count(1), collections.Counter()
+
+        def produce():
+            """Java's producer keeps the first number of partitions, and kcat has another hash."""
+            for key, number in zip(range(600), numbers, strict=False):
+                sums[struct.pack(">q", key)] += number
+                producer.process.stdin.write(b"%d %d\n" % (key, number))
+            producer.process.stdin.flush()
+            keys = [b"", b"k" * 1024, b"\xff\xfe", b"#millrace+", *(b"key%d" % n for n in range(100))]
+            records = list(zip(keys * 5, numbers, strict=False))
+            for key, number in records:
+                sums[key] += number
+            # A line without the delimiter has no key.
+            lines = [b"%s:%d\n" % (key, number) if key else b"%d\n" % number for key, number in records]
+            kcat(self.brokers, "-P", "-t", "events", "-K", ":", stdin=b"".join(lines))
+
+        for partitions, fault, step in ((3, signal.SIGKILL, DECIDED), (5, signal.SIGSTOP, STAGED)):
+            produce()
+            produce()
+            self.fill_group(3)
+            self.wait_for(lambda: len(self.owners()) > 1, "a shared backlog")
+            self.cli("stream", "update", "kafka/events", "--partitions", partitions)
+            produce()
+            struck = self.strike(fault, step)
+            self.wait_for_takeover(struck)
+        self.thaw(struck)
+        produce()
+        producer.finish()
+        self.finish()
+        rows = (line.split("\t") for line in self.cli("table", "list", "s/states", "--hex").splitlines())
+        self.assertEqual({bytes.fromhex(key): int(bytes.fromhex(state)) for key, state in rows}, sums)
+        self.assertEqual(sorted(map(int, self.cli("read", "s/results").split())), list(range(1, next(numbers))))
+
+
+class CommitsTest(WorkersCase):
+    """Aims a fault at each step of a commit, and splits or merges the stream after each fault."""
+
+    def setUp(self):
+        super().setUp()
+        self.cli("stream", "create", "s/events", "--segments", "3")
+        self.cli("table", "create", "s/states", "--partitions", "16")
+        self.cli("group", "create", "s/g", "events")
+        words = ("write", "s/events", "--key-field", "1", "--retry-timeout", "2m")
+        self.writer = spawn(*words, controller=self.controller, stdin=subprocess.PIPE, text=True)
+        self.addCleanup(self.writer.wait)
+        self.addCleanup(self.writer.kill)
+        self.feeder = Load(self.writer.stdin, 500, line_of)
+        self.feeder.start()
+        self.shapes = itertools.cycle((4, 2, 5, 3))
+
     def wait_for_progress(self):
         """Waits until the table has most keys whose first event is still to be written."""
         first = self.feeder.written // 5 + 401
@@ -98,7 +156,7 @@ class StateTest(ClusterCase):
         )
 
     def take_over(self, worker):
-        self.wait_for(lambda: worker.process.pid not in self.readers(), "the takeover")
+        self.wait_for_takeover(worker)
         self.wait_for_progress()
 
     def scale(self):
@@ -109,12 +167,7 @@ class StateTest(ClusterCase):
         self.feeder.rate = 0
         self.feeder.join()
         self.assertEqual(self.writer.wait(PATIENCE_S), 0)
-        self.wait_for(
-            lambda: json.loads(self.cli("group", "describe", "s/g", "-o", "json"))["unread_bytes"] == 0, "all"
-        )
-        for worker in self.workers:
-            worker.finish()
-        self.cli("stream", "seal", "s/results")
+        self.finish()
         self.assertEqual(wrong_keys(self.cli, self.feeder.written), [])
         print(f"{self.feeder.written} events, {self.started} workers")
 
@@ -143,7 +196,7 @@ class StateTest(ClusterCase):
 
         # A worker closes, and hands its keys over.
         self.fill_group()
-        self.workers.pop().finish()
+        self.workers.pop(0).finish()
         self.wait_for_progress()
         self.check()
 

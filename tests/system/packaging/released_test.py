@@ -380,6 +380,7 @@ class StateCase(DataCase):
         self.assertEqual(counts(), 50 * [45])
         self.work_until(lambda: min(counts()) >= 60, "counter")
         self.assertEqual(counts(), 50 * [60])
+        self.refused(run("table", "delete", "fleet/counts", controller=self.controller), 1, "group fleet/counter")
         wait_for(lambda: len(self.events_of("fleet/alerts")) >= 50 * 6, "the alerts", pause_s=0.2)
         self.assertEqual(len(self.events_of("fleet/alerts")), 50 * 6)
 
@@ -435,7 +436,7 @@ class BackupsTest(StateCase):
     def test_restored_states_can_be_kept(self):
         for archive in files_of_releases("backups/state.tar.xz"):
             self.restore(self.unpack(archive), containers=16)
-            self.cli("table", "put", "fleet/counts", "#millrace-group", "incomplete")
+            self.cli("group", "reset", "fleet/counter", "--to", "current", "--state", "keep")
             self.check_counts_on()
 
 

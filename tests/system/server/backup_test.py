@@ -165,9 +165,8 @@ class StateTest(BackupCase):
         worker.finish()
         server = self.restore()
         self.refusal()
-        # This writes to the group's log, so only the table still knows of the earlier history.
-        self.cli("group", "remove-reader", "s/g", str(worker.process.pid))
-        _, _, keep = self.refusal()
+        self.assertIn("after a restore", self.json("group", "describe", "s/g")["workers"]["refusal"])
+        _, keep = self.refusal()
         self.cli(*keep)
         self.work(3, 34).finish()
         server.kill()
@@ -179,14 +178,9 @@ class StateTest(BackupCase):
         self.back_up()
         self.restore()
         self.refusal()
-        reset, delete, _ = self.refusal()
-        self.cli(*reset)
-        self.cli(*delete)
+        clear, _ = self.refusal()
+        self.cli(*clear)
         self.work(1, 1).finish()
-        self.cli(*delete)
-        for command in self.refusal("has lost the states"):
-            self.cli(*command)
-        self.work(3, 34).finish()
 
 
 class LaterBackupTest(BackupCase):
