@@ -7,6 +7,7 @@
 #include "common/model/topic_limits.h"
 #include "controller/stream/epoch.h"
 #include "server/frontend/previews.h"
+#include "server/frontend/state_previews.h"
 #include "server/os/wall_time.h"
 #include "server/rest/routes.h"
 
@@ -88,6 +89,10 @@ Answer reset_group(Call& call) {
     const Body* const until = field_of(call.body, "until");
     if (until != nullptr && !until->is_object())
         co_return bad_input("until must be an object with a tail for each stream");
+    std::string states;
+    if (field_of(call.body, "state") != nullptr) {
+        MR_CO_TRY(states, text_in(call.body, "state"));
+    }
 
     const GroupName name{call.scope(), call.path.at("group")};
     client::group::GroupAdmin groups{call.client};
@@ -127,7 +132,9 @@ Answer reset_group(Call& call) {
                         "all streams of group " + name.to_string() + " were deleted; delete the group"};
     }
     MR_CO_TRY_VOID(co_await review_reset(*call.review, name, config));
-    MR_CO_TRY_VOID(co_await groups.reset(name, std::move(config)));
+    MR_CO_TRY(const auto of_workers, co_await review_states(*call.review, name, group, config, states, false));
+    auto reset = of_workers ? groups.reset_workers(name, config, *of_workers) : groups.reset(name, config);
+    MR_CO_TRY_VOID(co_await std::move(reset));
     Json reply{{"dropped_streams", std::move(dropped)}};
     if (is_time && !time->remark.empty()) reply["remark"] = time->remark;
     co_return json_reply(reply);

@@ -69,7 +69,7 @@ constexpr Route kRoutes[] = {
     {"POST", "/api/v1/streams/{scope}/{stream}/truncate", truncate_stream, "dry_run confirm", "at until confirm"},
     {"GET", "/api/v1/groups", search_groups, "scope search recent stream offset limit"},
     {"GET", "/api/v1/groups/{scope}/{group}", get_group_lag, "recent"},
-    {"POST", "/api/v1/groups/{scope}/{group}/reset", reset_group, "dry_run confirm", "to until confirm"},
+    {"POST", "/api/v1/groups/{scope}/{group}/reset", reset_group, "dry_run confirm", "to until state confirm"},
     {"GET", "/api/v1/bookmarks", search_bookmarks, "scope search stream offset limit"},
     {"GET", "/api/v1/bookmarks/{scope}/{bookmark}", get_bookmark},
     {"DELETE", "/api/v1/bookmarks/{scope}/{bookmark}", delete_bookmark, "dry_run confirm"},

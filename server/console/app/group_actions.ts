@@ -29,17 +29,21 @@ export function placeChoice(aboutTime: string): { fields: Node[]; chosen(): stri
 
 export function resetGroup(group: Group): void {
   const place = placeChoice("In this browser's zone. The group continues with the events stored from then on.");
+  const state = group.workers?.table ? select("state", { clear: "Delete them", keep: "Keep them" }) : undefined;
   const content = [
     h("p", {}, "The group forgets its position and its checkpoints, in all its streams."),
-    group.readers.length > 0 && h("p", {}, `It has ${counted(group.readers.length, "reader")}, which must join again.`),
+    !group.workers &&
+      group.readers.length > 0 &&
+      h("p", {}, `It has ${counted(group.readers.length, "reader")}, which must join again.`),
     place.fields,
+    state && field("States", state, `They are in the table ${group.workers?.table}.`),
   ];
   reviewChange({
     title: `Reset ${nameOf(group)}?`,
     content,
     verb: "Reset group",
     name: nameOf(group),
-    request: () => api.resetGroup(group, { to: place.chosen() }),
+    request: () => api.resetGroup(group, { to: place.chosen(), state: state?.value }),
     done(reply) {
       const dropped = reply.dropped_streams.join(", ");
       return `Reset the group ${nameOf(group)}.${dropped && ` It no longer reads ${dropped}.`}`;

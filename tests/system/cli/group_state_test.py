@@ -7,6 +7,7 @@ import shlex
 import unittest
 from contextlib import closing
 from pathlib import Path
+from urllib.request import Request, urlopen
 
 from lib import raw_frames, table_frames
 from lib.harness import PATIENCE_S, run, wait_for
@@ -125,7 +126,9 @@ class StateTest(ShellTest):
         self.assertNotIn("to undo", reset("tail", "clear").err)
         self.send(b"b 4")
         self.reach(worker, {b"b": 4})
-        reset("head", "clear")
+        body = json.dumps({"to": "head", "state": "clear"}).encode()
+        url = f"http://{self.running.http}/api/v1/groups/s/g/reset"
+        urlopen(Request(url, body, {"Content-Type": "application/json"}), timeout=PATIENCE_S).close()
         self.reach(worker, {b"a": 33, b"b": 4})
 
         self.lines("stream", "create", "s/more")
