@@ -122,6 +122,23 @@ TEST_F(ControllerClientTest, AnErrorHasTheFateOfAllAttempts) {
     EXPECT_TRUE(remove_after(lost, reply_with<pb::DeleteStreamStatus>(pb::DeleteStreamStatus::SUCCESS)).ok());
 }
 
+TEST_F(ControllerClientTest, ADryRunNeverBecomesTheChangeAtAnOlderServer) {
+    controller.controllers().mode().is_dry_run = true;
+    next_ticket = []() -> Result<std::string> { return Error{ErrorCode::kPermissionDenied, "a ticket is a write"}; };
+    answer(Error{ErrorCode::kUnsupported, "no such call"});
+    EXPECT_TRUE(world.run([&] { return controller.seal(stream); }).error().is(ErrorReason::kNoDryRun));
+    EXPECT_EQ(method_called, "/millrace.DryRun/sealStream");
+    EXPECT_EQ(calls, 1);
+
+    for (const proto::ControllerMethod& row : proto::kAllMethods) {
+        const bool changes = row.identity == proto::Identity::kTicket || row.identity == proto::Identity::kOwn;
+        if (!changes) continue;
+        method_called.clear();
+        EXPECT_FALSE(world.run([&] { return controller.call(row.path(), ""); }).ok());
+        EXPECT_EQ(method_called, row.has_dry_run() ? row.dry_run_path() : "");
+    }
+}
+
 TEST_F(ControllerClientTest, AChangeGetsANewTicketOnlyIfTheOldOneHadNoEffect) {
     using Replies = std::vector<Result<std::string>>;
     std::string tickets;  // the last byte of each request

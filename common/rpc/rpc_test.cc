@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/rpc/rpc.h"
+#include "common/base/error_reasons.h"
 
 #include <gtest/gtest.h>
 
@@ -70,6 +71,24 @@ TEST(RpcStatus, NeverSaysThatNothingWasDoneWhenNobodyKnows) {
 
 TEST(RpcStatus, TakesEveryStatusForAnError) {
     for (int n = 1; n <= 16; ++n) EXPECT_GE(static_cast<int>(from_status(static_cast<StatusCode>(n))), 1) << n;
+}
+
+TEST(Trailers, CarryTheFateAndTheReasonWhateverTheTextSays) {
+    for (const Fate fate : {Fate::kNotApplied, Fate::kUnknown}) {
+        const Error sent = Error{ErrorCode::kTruncated, "text", fate}.because(ErrorReason::kTicketUnused);
+        const Error got = with_trailers({ErrorCode::kTruncated, "other text", Fate::kUnknown}, trailers_of(sent));
+        EXPECT_EQ(got.fate(), fate);
+        EXPECT_TRUE(got.is(ErrorReason::kTicketUnused));
+    }
+}
+
+TEST(Trailers, LeaveTheDoubtIfTheyAreMissingOrUnknown) {
+    const Error lost{ErrorCode::kUnavailable, "text", Fate::kUnknown};
+    EXPECT_EQ(with_trailers(lost, {}).fate(), Fate::kUnknown);
+    EXPECT_EQ(with_trailers(lost, {{"millrace-fate", "2"}}).fate(), Fate::kUnknown);
+    EXPECT_EQ(with_trailers(lost, {{"millrace-fate", ""}}).fate(), Fate::kUnknown);
+    const Error outdated{ErrorCode::kTruncated, "the ticket is outdated, and no request with it has taken effect"};
+    EXPECT_TRUE(with_trailers(outdated, {}).is(ErrorReason::kTicketInDoubt));
 }
 
 }  // namespace
