@@ -120,7 +120,7 @@ TEST_F(Controllers, RecognizeARepeatedCreateAfterARestart) {
     start_with({}, {.serves_tables = true});
     // Returns how many of a scope, a stream and a table count as created.
     const auto create = [this](const std::string& name, std::uint64_t id) {
-        const auto call = [&](const char* method, auto request, auto reply) {
+        const auto call = [&](const auto& method, auto request, auto reply) {
             request.set_create_id(id);
             client::ControllerClient& to = client_->controller;
             EXPECT_TRUE(world_.run([&] { return call_into(to, method, to.for_workflow(), request, reply); }).ok());
@@ -137,9 +137,9 @@ TEST_F(Controllers, RecognizeARepeatedCreateAfterARestart) {
         table.set_kvtname(name);
         table.set_partitioncount(1);
         table.set_primarykeylength(8);
-        return call("createScope", scope, api::CreateScopeStatus{}) +
-               call("createStream", stream, api::CreateStreamStatus{}) +
-               call("createKeyValueTable", table, api::CreateKeyValueTableStatus{});
+        return call(proto::kCreateScopeMethod, scope, api::CreateScopeStatus{}) +
+               call(proto::kCreateStreamMethod, stream, api::CreateStreamStatus{}) +
+               call(proto::kCreateKeyValueTableMethod, table, api::CreateKeyValueTableStatus{});
     };
     EXPECT_EQ(create("old", 0), 3);
     EXPECT_EQ(create("new", 7), 3);
