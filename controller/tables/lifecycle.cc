@@ -25,6 +25,16 @@ Error contended(const StreamName& name) {
             Fate::kUnknown};
 }
 
+// The states of a freed table may not fit the group's position, even if they are its own.
+Error foreign_states(const StoredTable& table, const records::TableOwner& claimant, bool is_owned) {
+    const std::string holds = "table " + table.name.to_string() + " holds the states of group " + owner_of(table);
+    if (is_owned) return {ErrorCode::kFailedPrecondition, holds + ". Use another table"};
+    const std::string reset = "run `millrace group reset " + claimant.scope() + "/" + claimant.group() + " --to ";
+    return {ErrorCode::kFailedPrecondition,
+            holds + " from before it was deleted or unmarked. To compute the states again, " + reset +
+                "head --state clear`. To go on with them, " + reset + "current --state keep`"};
+}
+
 std::vector<std::string> segment_names_of(const StoredTable& table) {
     std::vector<std::string> names;
     for (const stream::Segment& partition : partitions_of(table)) {
@@ -114,18 +124,9 @@ Task<Result<StoredTable>> Lifecycle::claim(StreamName name, records::TableOwner 
             MR_CO_TRY_VOID(co_await create(name, std::move(wanted), {}, deadline));
             continue;
         }
-        if (table->record.has_owner() && table->record.owner().id() != group.id()) {
-            const std::string holds = subject + " holds the states of group " + owner_of(*table);
-            MR_CO_TRY(const bool is_owned, co_await store_.is_owned(*table));
-            if (is_owned) co_return Error{ErrorCode::kFailedPrecondition, holds + ". Use another table"};
-            if (!adopts) {
-                co_return Error{ErrorCode::kFailedPrecondition,
-                                holds + " from before its deletion. To start without them, run `millrace table " +
-                                    "delete " + name.to_string() + "`"};
-            }
-        } else if (table->record.guarded()) {
-            co_return std::move(*table);
-        }
+        if (table->record.guarded() && table->record.owner().id() == group.id()) co_return std::move(*table);
+        MR_CO_TRY(const bool is_owned, co_await store_.is_owned(*table));
+        if (is_owned || (table->record.has_owner() && !adopts)) co_return foreign_states(*table, group, is_owned);
         table->record = std::move(wanted);
         MR_CO_TRY_VOID(co_await begin_guard_change(std::move(*table)));
     }

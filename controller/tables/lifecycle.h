@@ -28,7 +28,7 @@ public:
     Task<Result<void>> remove(StoredTable table, Deadline deadline);
 
     // Gives the table to a reader group, and returns when only workers can change it. Creates a missing table unless
-    // `key_bytes` is 0. The states of a group that has freed the table pass to another one only if that `adopts` them.
+    // `key_bytes` is 0. A group gets the states in a freed table only if it `adopts` them.
     // Errors: kNotFound, kInvalidArgument (the keys are too short), kFailedPrecondition (another group's states).
     // REQUIRES: feature level 7.
     Task<Result<StoredTable>> claim(StreamName name, records::TableOwner group, int key_bytes, bool adopts,

@@ -310,6 +310,9 @@ TEST_F(TableCalls, StatesBelongToTheirGroupUntilItIsDeleted) {
     EXPECT_EQ(group_of_table(), "s/g");
     EXPECT_EQ(run(b.tables.remove(named())).error().code(), ErrorCode::kFailedPrecondition);
     EXPECT_EQ(run(claim(b, second, true)).error().code(), ErrorCode::kFailedPrecondition);
+    run(release(b, first)).value();
+    EXPECT_EQ(run(claim(b, first)).error().code(), ErrorCode::kFailedPrecondition) << "it may have been reset since";
+    run(claim(b, first, true)).value();
     run(release(b, second)).value();
     EXPECT_EQ(guarded(), 4);
 
