@@ -55,12 +55,13 @@ Task<Result<std::optional<WorkerReset>>> review_states(Review& review, GroupName
     if (states != "keep" && states != "clear" && !states.empty())
         co_return Error{ErrorCode::kInvalidArgument, "state must be keep or clear"};
     MR_CO_TRY_VOID(review.expect(states));
+    // The workers of version 0.7 notice a reset by themselves.
+    if (states.empty() && !has_key_ranges(now)) co_return std::optional<WorkerReset>{};
     if (states.empty() && !table_of(now).empty()) {
         co_return Error{ErrorCode::kFailedPrecondition,
                         "group " + group.to_string() + " has states in table " + table_of(now) +
                             ", which fit only its present position. Add --state clear to delete them, or --state keep"};
     }
-    if (states.empty() && !now.workers) co_return std::optional<WorkerReset>{};
     const WorkerReset reset{states == "clear" ? WorkerReset::States::kClear : WorkerReset::States::kKeep, stays};
     if (review.is_preview() && now.workers) co_await describe_states(review, std::move(now), std::move(next), reset);
     co_return std::optional{reset};
