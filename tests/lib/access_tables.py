@@ -57,6 +57,8 @@ def calls():
     declared = re.findall(r"^\s*rpc (\w+)", (ROOT / "proto/controller/controller.proto").read_text(), re.MULTILINE)
     assert sorted(call.method for call in found) == sorted(declared), found
     own = re.findall(r"^\| (/millrace\S+) \| ([\w ]+)(?:, [^|]+)? \|$", page, re.MULTILINE)
+    # The tests of Kafka's groups and queues cover the rules of their handlers.
+    own = [(path, needs) for path, needs in own if needs != "by handler"]
     assert {"node", "update root"} <= {needs for _, needs in own}, own
     # The server reads these requests before it checks the permission. The change is a roll call.
     bodies = {"getHeatmap": field(1, 1) + field(2, f"{SCOPE}/orders"), "change": field(1, 1) + field(2, 7)}
@@ -69,6 +71,8 @@ def calls():
     bodies["listPrelude"] = bodies["describeTopic"]
     bodies["listTopics"] = bodies["listBookmarks"] = field(1, SCOPE)
     for method in ("openBookmark", "commitBookmark", "describeBookmark", "deleteBookmark", "recoverBookmarks"):
+        bodies[method] = field(1, SCOPE) + field(2, "printers")
+    for method in ("syncWorker", "describeWorkers", "startWorkers", "changeWorkers", "resetWorkers"):
         bodies[method] = field(1, SCOPE) + field(2, "printers")
     bodies |= dict.fromkeys(("readSchemas", "changeSchemas"), field(1, SCOPE) + field(2, "orders-value"))
     return found + [Call(path, bodies.get(path.rpartition("/")[2], b""), needs, "") for path, needs in own]
