@@ -118,15 +118,53 @@ class ConfirmationTest(SystemTest):
             self.out("stream create s/my_orders --partitions 1")
             self.out("write s/my_orders", stdin=EVENTS)
 
-        for group, change in (("app", grow), ("app", recreate), ("mail", grow), ("mail", recreate)):
-            with self.subTest(group=group, change=change.__name__):
-                self.done(self.typed(f"group reset s/{group} --to tail", "y", change))
-                self.assertEqual(json.loads(self.out(f"group describe s/{group} -o json"))["lag_records"], 9)
+        self.done(self.typed("group reset s/app --to tail", "y", grow))
+        self.assertEqual(json.loads(self.out("group describe s/app -o json"))["lag_records"], 9)
+        self.refused(self.typed("group reset s/app --to tail", "y", recreate), 1, "since the preview")
+        for change in (grow, recreate):
+            with self.subTest(change.__name__):
+                self.done(self.typed("group reset s/mail --to tail", "y", change))
+                self.assertEqual(json.loads(self.out("group describe s/mail -o json"))["lag_records"], 9)
 
     def test_a_reset_does_not_bring_back_a_group_that_was_deleted_after_the_question(self):
         self.add_topic()
         answered = self.typed("group reset s/mail --to tail", "y", lambda: self.out("group delete s/mail"))
-        self.refused(answered, 1, "does not exist")
+        self.refused(answered, 1, "since the preview")
+        self.refused(self.cli("group describe s/mail"), 1, "does not exist")
+
+    def test_an_answer_does_not_reach_what_has_changed_since_the_question(self):
+        self.add_topic()
+        self.out("table create s/prices")
+        self.out("read s/web --count 3 --bookmark mark")
+        self.out("schema register s/web - --type avro", stdin=b'"int"')
+        self.out("group reset s/app --kafka --stream my_orders --to head")
+        self.out("stream create s/log")
+        new_log = ("stream delete s/log --seal", "stream create s/log", "write s/log")
+        for line, others, view in (
+            ("stream delete s/log --seal", new_log, "stream describe s/log"),
+            ("stream truncate s/log --at tail", new_log, "read s/log"),
+            ("stream update s/log --retention 1B", new_log, "stream describe s/log"),
+            ("stream update s/log --retention 1B", ["stream update s/log --retention 7d"], "stream describe s/log"),
+            ("table delete s/prices", ["table delete s/prices", "table create s/prices"], "table list"),
+            ("bookmark delete s/mark", ["bookmark delete s/mark", "read s/web --bookmark mark"], "bookmark list"),
+            ("schema delete s/web --permanent", ["schema register s/web - --type avro"], "schema list s"),
+            ("group reset s/indexer --to tail", ["group reset s/indexer --to head"], "group list"),
+            ("group delete s/indexer", ["group delete s/indexer", "group create s/indexer web"], "group list"),
+            ("group delete s/mail", ["group delete s/mail", "group create s/mail my_orders --share"], "group list"),
+            ("group delete s/app", ["group reset s/app --to tail"], "group list"),
+            ("scope delete s --recursive", ["stream create s/late"], "stream list s"),
+        ):
+            seen = []
+
+            def meanwhile(others=others, view=view, seen=seen):
+                for other in others:
+                    self.out(other, stdin=b'"long"\n')
+                seen.append(self.out(view))
+
+            with self.subTest(line, others=others):
+                cause = "belongs to an earlier stream" if "truncate" in line else "since the preview"
+                self.refused(self.typed(line, "y", meanwhile), 1, cause)
+                self.assertEqual([self.out(view)], seen)
 
     def test_a_reset_counts_the_partitions_without_an_offset(self):
         self.out("stream create s/jobs --partitions 1")
