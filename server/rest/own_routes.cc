@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "client/control/call_into.h"
+#include "client/reader/check_position.h"
 #include "client/streams/stream_admin.h"
 #include "client/streams/topic_calls.h"
 #include "common/base/text.h"
@@ -205,6 +206,8 @@ Answer truncate_stream(Call& call) {
         if (!is_tail) head = Position::parse(until);
         if (!head) co_return head.error();
     }
+    // The truncation takes its stream from the position.
+    MR_CO_TRY_VOID(client::check_position("the position to truncate at", *head, call.stream()));
     const client::TopicTruncation truncation{*head, is_tail};
     MR_CO_TRY_VOID(co_await server::truncate_stream(*call.review, truncation));
     // A topic may keep more than the position does.

@@ -394,7 +394,7 @@ class ChangesTest(RestCase):
             rest("registerSchema", {"schema": '"long"'}, subject=subject, **scope)
             if own:
                 rest("setSubjectCompatibility", own, subject=subject, **scope)
-        rest("setSubjectMode", {"mode": "READONLY"}, subject="level", **scope)
+        rest("setSubjectMode", {"mode": "READWRITE"}, subject="level", **scope)
 
         def state():
             described = [rest("describeStream", stream=name, **scope) for name in (*streams, "orders")]
@@ -449,7 +449,7 @@ class ChangesTest(RestCase):
             ("deleteKafkaGroup", None, queue, True),
             ("deleteReaderGroup", None, group, True),
             ("deleteBookmark", None, {"scope": "shop", "bookmark": "mark"}, True),
-            ("removeSubject", None, {"scope": "shop", "subject": "x"}, True),
+            ("removeSubject", None, {"scope": "shop", "subject": "x", "permanent": "true"}, True),
             ("deleteStream", None, ORDERS | {"seal": "true"}, True),
             ("deleteScope", None, {"scope": "shop", "recursive": "true"}, True),
         )
@@ -581,9 +581,8 @@ class RefusalsTest(RestCase):
         ):
             self.assertIn(cause, self.refusal(400, "updateStream", {"scalingPolicy": FIXED} | fields, **ORDERS))
         self.assertIn("field 'dry_run'", self.refusal(400, "truncateStream", {"at": "tail", "dry_run": 1}, **ORDERS))
-        self.assertIn(
-            "no parameter 'dry_run'", self.refusal(400, "truncateStream", {"at": "tail"}, dry_run=1, **ORDERS)
-        )
+        for query, cause in (({"dryrun": "true"}, "no parameter 'dryrun'"), ({"dry_run": ""}, "dry_run must be")):
+            self.assertIn(cause, self.refusal(400, "truncateStream", {"at": "tail"}, **query, **ORDERS))
         self.assertIn("field 'force'", self.refusal(400, "deleteStream", {"force": True}, **ORDERS))
         self.assertIn("'at' occurs twice", self.refusal(400, "truncateStream", b'{"at":"","at":"tail"}', **ORDERS))
         for query in ({"filter_type": "tags", "filter_value": "a"}, {"filter_type": "tag"}, {"filter_value": "a"}):
