@@ -218,6 +218,11 @@ Task<Result<std::vector<UnreadPart>>> unread_parts(ClientCore& client, const Gro
 
 Task<Result<void>> GroupAdmin::remove(GroupName group) {
     MR_CO_TRY(Config config, co_await stored_config(group));
+    // The table outlives the group, and should fit the output. But a failure must not prevent the deletion.
+    if (!client_.controller.is_dry_run()) {
+        const auto workers = co_await keyed::WorkersAdmin::load(client_, group);
+        if (workers && *workers) (void)co_await (*workers)->complete_commits();
+    }
     co_return co_await delete_group(client_.controller, std::move(group), std::move(config));
 }
 

@@ -31,7 +31,7 @@ std::string spell_table(const TableName& table) {
 Error other_table(const GroupName& group, const TableName& used, const TableName& given) {
     return {ErrorCode::kFailedPrecondition, "the workers of group " + group.to_string() + " have " + spell_table(used) +
                                                 ", and this one has " + spell_table(given) +
-                                                ". Give it the same, or reset the group"};
+                                                ". Give it the same, or reset the group with `--state clear`"};
 }
 
 class Conversion {

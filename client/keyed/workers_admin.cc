@@ -58,6 +58,14 @@ Task<Result<void>> remove_state(ClientCore& client, GroupName group, SharedRecor
     co_return co_await table.apply();
 }
 
+Task<Result<void>> settle_all(ClientCore& client, records::WorkersRecord record) {
+    if (record.table().number() == 0) co_return ok();
+    MR_CO_TRY(table::Layout layout, co_await fetch_state_layout(client, record));
+    StateTable table{client, std::move(layout)};
+    const std::vector<KeyRange> all(1);
+    co_return co_await table.settle(record, all);
+}
+
 Task<Result<bool>> erase_as_worker(ClientCore& client, GroupName group, Link& link, std::string key) {
     Clock& clock = client.runtime.clock;
     Error last{ErrorCode::kUnavailable, "its key range was not free"};
@@ -375,12 +383,7 @@ Task<Result<group::Config>> WorkersAdmin::close() const {
                   co_await group::find_frontier(*client_, stream, group::cut_of(offsets, stream), next.end_of(stream)));
         from = std::move(frontier.active);
     }
-    if (record().table().number() != 0) {
-        MR_CO_TRY(table::Layout layout, co_await fetch_state_layout(*client_, record()));
-        StateTable table{*client_, std::move(layout)};
-        const std::vector<KeyRange> all(1);
-        MR_CO_TRY_VOID(co_await table.settle(record(), all));
-    }
+    MR_CO_TRY_VOID(co_await settle_all(*client_, record()));
     WorkersRequest request = request_to(WorkersRequest::CLOSE);
     request.set_revision(record().revision());
     request.set_config(group::serialized_config(group_, next));
@@ -412,6 +415,17 @@ Task<Result<void>> WorkersAdmin::unmark() const {
     request.set_generation(next.generation);
     MR_CO_TRY_VOID(co_await send(std::move(request)));
     co_return ok();
+}
+
+Task<Result<void>> WorkersAdmin::complete_commits() const {
+    if (record().table().number() == 0 || !reply_.refusal().empty()) co_return ok();
+    std::set<std::string> names;
+    for (const records::RangeRecord& range : record().ranges()) {
+        if (range.worker() != 0) names.insert(range.worker_name());
+    }
+    for (const std::string& name : names) MR_CO_TRY_VOID(co_await remove_worker(name));
+    MR_CO_TRY(const records::WorkersReply now, co_await describe_workers(*client_, group_, false));
+    co_return co_await settle_all(*client_, now.record());
 }
 
 Task<Result<bool>> WorkersAdmin::erase_key(std::string key) const {

@@ -59,6 +59,8 @@ public:
     Task<Result<records::WorkersCheckpoint>> checkpoint(std::string name, MonotonicTime deadline) const;
     Task<Result<void>> reset(GroupConfig config, WorkerReset how) const;
     Task<Result<void>> unmark() const;
+    // Ends all ranges, and completes their last commits in the table, as the next workers would.
+    Task<Result<void>> complete_commits() const;
     Task<Result<bool>> erase_key(std::string key) const;
 
 private:

@@ -169,9 +169,11 @@ Task<Result<void>> restart_ranges(Context& context, Request request, StoredWorke
     next.clear_checkpoint();
     records::WorkersTable& table = *next.mutable_table();
     // A recovery may have replaced the table, and has dropped its guard.
-    if (record.doubt() == WorkersRecord::RESTORED) table.set_number(0);
+    const bool is_lost = record.doubt() == WorkersRecord::LOST_STATES;
+    if (is_lost || record.doubt() == WorkersRecord::RESTORED) table.set_number(0);
     table.set_adopts(true);
-    table.set_may_change(true);
+    // Otherwise a mistyped name would drop the states that the reset has kept.
+    if (is_lost || request.action() == Request::CLEAR || table.name().empty()) table.set_may_change(true);
     if (request.action() == Request::CLEAR && !table.name().empty()) {
         table.set_clears(true);
         next.clear_ended();

@@ -306,7 +306,9 @@ void Crew::follow_meeting(const records::WorkersRecord& record) {
                         {"reason", spell_range(view_->workers.record.ranges(*view_->laggard)) + " is behind"});
         }
     }
-    if (!rebalance_until_ && now() >= next_rebalance_ && wants_meeting(record, roster_)) {
+    // A single worker waits for nobody.
+    const bool may_begin = now() >= next_rebalance_ || roster_.present().size() == 1;
+    if (!rebalance_until_ && may_begin && wants_meeting(record, roster_)) {
         if (now() - kRebalancesForgotten >= next_rebalance_) rebalance_pause_.reset();
         rebalance_until_ = now() + kMeetingTime;
         next_rebalance_ = *rebalance_until_ + rebalance_pause_.next();

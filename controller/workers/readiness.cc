@@ -55,6 +55,16 @@ Task<Result<std::optional<store::StoredWorkers>>> load_with_doubt(Context& conte
     if (!workers) co_return workers;
     MR_CO_TRY(const std::uint32_t history, co_await history_of(context, group));
     if (history != workers->record.history()) workers->record.set_doubt(records::WorkersRecord::RESTORED);
+    const records::WorkersTable& table = workers->record.table();
+    if (workers->record.doubt() != records::WorkersRecord::NONE || table.number() == 0 || table.clears())
+        co_return workers;
+    // The recursive deletion of another scope may have taken the table.
+    MR_CO_TRY(const auto found, co_await context.tables.find(table_name(table), table_deadline(context)));
+    if (found && found->record.first_number() == table.number()) co_return workers;
+    MR_CO_TRY(const std::optional<metadata::Stat> now, co_await context.store.stat(group));
+    if (!now || now->changed != workers->stat.changed)
+        co_return Error{ErrorCode::kVersionMismatch, "the key ranges are changing; try again"};
+    workers->record.set_doubt(records::WorkersRecord::LOST_STATES);
     co_return workers;
 }
 

@@ -442,6 +442,45 @@ TEST(Workers, DeletingTheGroupEndsThemAndFreesTheTable) {
     test.must(client::table::delete_table(test.operator_process.core.controller, kStates));
 }
 
+TEST(Workers, DeletingTheGroupCompletesTheCommitOfADeadOne) {
+    for (int percent = 0; percent <= 100; percent += 20) {
+        WorkersWorld test;
+        WorkerApp& dead = test.start_worker();
+        freeze_in_a_commit(test, dead, percent);
+        test.kill(dead);
+        test.must(test.groups.remove(kGroup));
+        for (const std::string& key : test.outputs() < 3 * kKeys.size() ? kKeys : std::vector<std::string>{})
+            test.forget_last(key);
+        EXPECT_EQ(test.check(), "") << percent;
+    }
+}
+
+TEST(Workers, GetAnotherTableOnlyIfTheStatesAreClearedOrLost) {
+    WorkersWorld test;
+    test.must(test.streams.create_scope("t"));
+    StateOptions elsewhere = test.options();
+    elsewhere.table.scope = "t";
+    WorkerApp& first = test.start_worker();
+    produce_and_wait(test);
+    test.leave(first);
+    test.must(test.groups.reset_workers(kGroup, test.config, {States::kKeep, true}));
+    EXPECT_THAT(test.error_of(test.start_worker(elsewhere)), HasSubstr("--state clear"));
+    test.must(test.groups.reset_workers(kGroup, test.config, {States::kClear}));
+    const WorkerApp& second = test.start_worker(elsewhere);
+    produce_and_wait(test);
+    EXPECT_EQ(second.handled, 2 * kKeys.size());
+
+    test.must(client::table::delete_scope_recursive(test.operator_process.core.controller, "t"));
+    produce_and_wait(test);
+    EXPECT_NE(test.error_of(second), "");
+    EXPECT_THAT(test.error_of(test.start_worker(elsewhere)), HasSubstr("has lost the states"));
+    test.must(test.streams.create_scope("t"));
+    test.must(test.groups.reset_workers(kGroup, test.config, {States::kClear}));
+    const WorkerApp& third = test.start_worker(elsewhere);
+    test.world.run_for(2s);
+    EXPECT_EQ(third.handled, 3 * kKeys.size());
+}
+
 // ---- Version 0.7 ----
 
 TEST(Workers, WaitForThoseOfTheOldVersionToStop) {
