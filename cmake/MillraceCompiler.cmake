@@ -15,7 +15,7 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND CMAKE_CXX_COMPILER_VERSION VERSION
     -Wno-c2y-extensions -Wno-cpp)
 elseif(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 16)
   # CI compiles the servers only with clang, so GCC's warnings must not stop a user's build.
-  set(warnings -Wno-cpp -Wno-subobject-linkage)
+  set(warnings -Wno-attributes -Wno-cpp -Wno-subobject-linkage)
   # Otherwise -fPIC forbids GCC to inline any function that another library could replace.
   set(inlining -fno-semantic-interposition)
 else()
