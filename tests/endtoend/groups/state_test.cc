@@ -44,6 +44,11 @@ std::size_t handled_by_all(const WorkersWorld& test) {
 
 int range_count(WorkersWorld& test) { return test.ranges().record().ranges_size(); }
 
+WorkerApp& worker_of(WorkersWorld& test, int range) {
+    const std::string name = test.ranges().record().ranges(range).worker_name();
+    return *std::ranges::find(test.workers, name, [](const WorkerApp& app) { return app.node.name(); });
+}
+
 // The scenario must hold at each moment of a commit, and fail at some moment with the mistake.
 void sweep(const char* mistake, const std::function<std::string(int percent)>& violation) {
     for (int percent = 0; percent <= 100; percent += 10) EXPECT_EQ(violation(percent), "") << percent;
@@ -80,16 +85,65 @@ TEST(Workers, AnHeirLeavesTheSlotsOfRunningRangesAlone) {
     sweep("workers.remove_running_slots", [](int percent) {
         WorkersWorld test;
         start_workers(test, 3);
-        test.world.run_for(1s);
-        const records::WorkersRecord record = test.ranges().record();
-        const auto worker_of = [&](int range) -> WorkerApp& {
-            return *std::ranges::find(test.workers, record.ranges(range).worker_name(),
-                                      [](const WorkerApp& app) { return app.node.name(); });
-        };
-        freeze_in_a_commit(test, worker_of(0), percent);
-        test.leave(worker_of(1));
+        test.world.run_for(3s);
+        WorkerApp& slow = worker_of(test, 0);
+        freeze_in_a_commit(test, slow, percent);
+        test.leave(worker_of(test, 1));
         test.world.run_for(500ms);
-        worker_of(0).node.resume();
+        slow.node.resume();
+        return test.finish_and_check();
+    });
+}
+
+TEST(Workers, AnHeirDropsTheSlotsOfAnUndecidedCommit) {
+    sweep("state.recover_uncommitted", [](int percent) {
+        WorkersWorld test;
+        WorkerApp& dead = test.start_worker();
+        freeze_in_a_commit(test, dead, percent);
+        test.kill(dead);
+        return test.finish_and_check();
+    });
+}
+
+// The scenario must hold, and fail with the mistake.
+void expect_caught(const char* mistake, const std::function<std::string()>& violation) {
+    EXPECT_EQ(violation(), "");
+    const sim::ScopedMutant mutant{mistake};
+    EXPECT_NE(violation(), "");
+}
+
+TEST(Workers, ADealTakesTheRangeOfOneThatKeepsCommitting) {
+    expect_caught("workers.deal_before_fence", [] {
+        WorkersWorld test{{.on_nodes = true}};
+        test.must(test.produce(kKeys, Producer::kByKey, 100));
+        StateOptions eager = test.options();
+        eager.commit_interval = 10ms;
+        WorkerApp& worker = test.start_worker(eager);
+        worker.work = 5ms;
+        for (int round = 0; round < 60; ++round) {
+            test.world.run_for(100ms + round * 1ms);
+            (void)test.run(test.groups.reader_offline(kGroup, worker.node.name()));
+        }
+        worker.work = {};
+        return test.finish_and_check();
+    });
+}
+
+TEST(Workers, AMisplacedEventIsNotOvertakenInAMergedSegment) {
+    expect_caught("workers.begin_unasked", [] {
+        WorkersWorld test;
+        start_workers(test, 2);
+        test.world.run_for(3s);
+        const std::string key = *std::ranges::find_if(kKeys, [](const std::string& one) {
+            return routing_position(one) >= 0.5 && routing_position(one + "?") < 0.5;
+        });
+        WorkerApp& finder = worker_of(test, 0);
+        finder.is_stuck = true;
+        test.must(test.produce({key}, Producer::kByOtherKey));
+        test.must(test.scale(kFirst, 0, 2, 1));
+        test.must(test.produce({key}, Producer::kByOtherKey));
+        test.world.run_for(3s);
+        test.unstick(finder);
         return test.finish_and_check();
     });
 }
@@ -152,7 +206,7 @@ TEST(Workers, PruneAgainWhenTheProducerIsMended) {
     EXPECT_TRUE(is_pruned());
     produce_and_wait(test, 2s, Producer::kByOtherKey);
     EXPECT_FALSE(is_pruned());
-    for (int round = 0; round < 8; ++round) produce_and_wait(test);
+    for (int round = 0; round < 22; ++round) produce_and_wait(test);
     EXPECT_TRUE(is_pruned());
     EXPECT_EQ(range_count(test), 2);
     EXPECT_EQ(test.finish_and_check(), "");
@@ -203,7 +257,7 @@ WorkerApp& leave_one_behind(WorkersWorld& test) {
 }
 
 TEST(Workers, RetentionKeepsWhatOneRangeHasNotHandled) {
-    const auto violation = [] {
+    expect_caught("workers.release_highest", [] {
         WorkersWorld test{{.segments = 1}};
         test.must(test.streams.update_configuration(kFirst, {.retention = {RetentionPolicy::By::kBytes, 1, 1 << 30}}));
         test.config.checkpoint_interval = 1s;
@@ -216,10 +270,7 @@ TEST(Workers, RetentionKeepsWhatOneRangeHasNotHandled) {
             test.world.run_for(1min);
         }
         return test.finish_and_check();
-    };
-    EXPECT_EQ(violation(), "");
-    const sim::ScopedMutant mutant{"workers.release_highest"};
-    EXPECT_NE(violation(), "");
+    });
 }
 
 // ---- Steps and errors ----
@@ -347,7 +398,7 @@ TEST(Workers, StopAtTheEndOfTheirGroup) {
 // ---- The operator ----
 
 TEST(Workers, AResetMustChooseWhatHappensToTheStates) {
-    const auto violation = [] {
+    expect_caught("workers.start_before_clear", [] {
         WorkersWorld test{{.has_output = false}};
         start_workers(test, 2);
         produce_and_wait(test, 3s);
@@ -357,10 +408,7 @@ TEST(Workers, AResetMustChooseWhatHappensToTheStates) {
         produce_and_wait(test, 3s);
         EXPECT_TRUE(std::ranges::all_of(test.workers, &WorkerApp::is_running));
         return test.finish_and_check();
-    };
-    EXPECT_EQ(violation(), "");
-    const sim::ScopedMutant mutant{"workers.start_before_clear"};
-    EXPECT_NE(violation(), "");
+    });
 }
 
 TEST(Workers, AResetKeepsTheStatesOfAnInterruptedCommit) {

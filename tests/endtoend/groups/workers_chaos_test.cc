@@ -127,7 +127,7 @@ private:
 
     void interrupt_an_old_worker() {
         must(produce(keys_, Producer::kByKey, 2));
-        WorkerApp& old = start_old_worker(2 * keys_.size(), std::max(draw(-5, 16), 0));
+        WorkerApp& old = start_old_worker(2 * keys_.size(), std::max(draw(0, 21) - 5, 0));
         if (one_in(2)) return kill(old);
         after(draw(500, 6000) * 1ms, [&old] { old.node.resume(); });
         after(7s, [this, &old] { kill(old); });
@@ -283,10 +283,7 @@ bool is_caught(const char* mistake, const std::function<void(Workload&)>& suit =
         load.setup = {.seed = seed, .segments = 3};
         load.has_server_faults = load.has_lost_replies = load.has_unusual_keys = load.upgrades = false;
         if (suit) suit(load);
-        const std::string fault = WorkersChaos{load}.find_violation();
-        if (fault.empty()) continue;
-        std::printf("seed %d: %s\n", static_cast<int>(seed), fault.c_str());
-        return true;
+        if (!WorkersChaos{load}.find_violation().empty()) return true;
     }
     return false;
 }
@@ -296,18 +293,14 @@ void with_strays(Workload& load) {
     load.is_slow = true;
     load.stray = Producer::kByOtherKey;
 }
-void with_operator(Workload& load) { load.has_operator = load.is_slow = true; }
 
 TEST(WorkersMutants, ARecoveryThatAppliesNothing) { EXPECT_TRUE(is_caught("state.recover_nothing")); }
-TEST(WorkersMutants, ARecoveryThatAppliesEverything) { EXPECT_TRUE(is_caught("state.recover_uncommitted")); }
 TEST(WorkersMutants, AnHeirThatReadsBeforeItSettles) { EXPECT_TRUE(is_caught("workers.read_before_settling")); }
 TEST(WorkersMutants, ACommitThatPassesWaitingEvents) { EXPECT_TRUE(is_caught("state.commit_waiting_events", slowly)); }
 TEST(WorkersMutants, ARangeThatPassesAMisplacedEvent) { EXPECT_TRUE(is_caught("workers.pass_misplaced", with_strays)); }
-TEST(WorkersMutants, ARangeThatBeginsASegmentUnasked) { EXPECT_TRUE(is_caught("workers.begin_unasked", with_strays)); }
 TEST(WorkersMutants, AnEndOfPruningAtTheLowestPosition) {
     EXPECT_TRUE(is_caught("workers.widen_to_lowest", with_strays));
 }
-TEST(WorkersMutants, ADealBeforeItsFence) { EXPECT_TRUE(is_caught("workers.deal_before_fence", with_operator)); }
 TEST(WorkersMutants, AMergeWithoutAgreement) { EXPECT_TRUE(is_caught("workers.merge_without_agreement", with_strays)); }
 TEST(WorkersMutants, AnAgreementOnNamedSegmentsOnly) {
     EXPECT_TRUE(is_caught("workers.agree_on_named_segments", with_strays));

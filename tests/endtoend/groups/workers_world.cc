@@ -414,7 +414,7 @@ std::size_t WorkersWorld::outputs() { return must(payloads_of(operator_process.c
 
 std::optional<std::string> WorkersWorld::row_of(const std::string& key) {
     client::ClientCore& core = operator_process.core;
-    if (!layout_) layout_ = must(client::table::fetch_layout(core.controller, kStates));
+    if (!layout_) layout_ = must(client::table::fetch_layout(core.controller, kStates)).rows();
     client::table::TableCore table{core, window_, *layout_, {}};
     const std::string name = client::keyed::hashed_row_name(key, kRowNameBytes);
     const auto row = must(table.get(layout_->batch(TableKey{name.empty() ? key : name}).value()));
