@@ -140,6 +140,7 @@ TEST(Workers, AMisplacedEventIsNotOvertakenInAMergedSegment) {
         WorkerApp& finder = worker_of(test, 0);
         finder.is_stuck = true;
         test.must(test.produce({key}, Producer::kByOtherKey));
+        test.must(test.streams.update_configuration(kFirst, {.min_segments = 1}));
         test.must(test.scale(kFirst, 0, 2, 1));
         test.must(test.produce({key}, Producer::kByOtherKey));
         test.world.run_for(3s);
