@@ -57,10 +57,13 @@ Change group_change(Client& client, const GroupSetup& wanted, const std::optiona
         if (group.marked && !has_workers) {
             // The change is a reset, and a running reader's bookmark may be ahead of the group's stored position.
             if (!group.readers.empty())
-                return refused_change(name + " has readers with bookmarks, which would repeat output. Stop them first");
+                return refused_change(name +
+                                      " has readers with bookmarks, which would repeat output. Stop them, and "
+                                      "remove dead ones with 'millrace group remove-reader'");
             review.add("resets " + name + ", so a worker with state of version 0.7 would refuse its table");
         }
         MR_TRY_VOID(check_skips(client, wanted.name, group));
+        if (review.is_preview() && wanted.config.streams.empty()) return ok();
         MR_TRY_VOID(client.groups().recover_readers(wanted.name));
         MR_TRY(const GroupConfig stored, config_at_stored_positions(client, wanted.name));
         MR_TRY(const GroupConfig config, with_entry(stored, wanted, client));
@@ -127,7 +130,8 @@ Result<void> plan_group(const GroupSetup& wanted, ApplyPlan& plan) {
     plan.changes.push_back({now ? "update " + name + ": " + changed : "create " + name});
     if (now) MR_TRY_VOID(add_group_losses(*now, wanted, plan));
     if (now && trial.config.streams.empty()) trial.config.streams = now->config.streams;
-    if (has_scope && !trial.config.streams.empty()) MR_TRY_VOID(plan.check(group_change(plan.client, trial, now)));
+    if (now || (has_scope && !trial.config.streams.empty()))
+        MR_TRY_VOID(plan.check(group_change(plan.client, trial, now)));
     return plan.add_step(group_change(plan.client, wanted, now), false);
 }
 
