@@ -16,7 +16,7 @@ namespace millrace::cli {
 namespace {
 
 constexpr int kHasDrift = 3;
-constexpr int kPlansMax = 3;
+constexpr int kPlansMax = 20;
 
 struct ApplyRun {
     const CommandLine& line;
