@@ -59,6 +59,13 @@ struct QueuePlanner {
             MR_TRY(found, find_queue(plan.line, scope, wanted.creation.group()));
         }
         if (found) now = found->setup;
+        // The queue reads a deleted topic again as soon as the plan has created it.
+        for (const std::string& topic : std::set{now.deleted}) {
+            const auto created = plan.streams_of_file.find({scope, stream_of_topic(topic)});
+            if (created == plan.streams_of_file.end() || created->second.topic != topic) continue;
+            now.creation.add_topics()->set_name(topic);
+            now.deleted.erase(topic);
+        }
         const bool is_new = !found || found->group.type() != "share";
         if (is_new && found && (found->group.member_count() > 0 || !found->group.topics().empty()))
             return refused_change(name + " is a consumer group on the server");
@@ -86,6 +93,9 @@ struct QueuePlanner {
             if (!closed && !closed.error().is(ErrorCode::kFailedPrecondition) &&
                 !closed.error().is(ErrorCode::kInvalidArgument))
                 return closed.error();
+            const auto stays = [this](const auto& topic) { return names_topic(wanted.creation, topic.name()); };
+            if (!closed && !std::ranges::all_of(now.creation.topics(), stays))
+                return refused_change(name + " can lose a topic only from feature level 7 on. Upgrade the server");
             settings[kTopicsSetting] = closed ? "named" : "any";
         }
         const bool is_open = settings[kTopicsSetting] == "any";

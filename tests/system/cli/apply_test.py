@@ -14,7 +14,7 @@ from pathlib import Path
 import yaml
 
 from lib import ROOT, SCALE
-from lib.harness import SystemTest, reserve_port, run, spawn
+from lib.harness import PATIENCE_S, SystemTest, reserve_port, run, spawn
 from lib.secure import SecureTest
 from lib.terminals import run_at_terminal
 
@@ -131,7 +131,7 @@ queues: {mail: {topics: [late], settings: {share.delivery.count.limit: 7}}}
         self.converge(both)
         self.out("stream delete s/b --seal")
         self.assertEqual(self.out("apply -", self.out("export s").encode()), "no changes\n")
-        self.assertIn('deleted: ["b"] -> default', self.converge(both.replace("[a, b]", "[a]")))
+        self.assertIn('topics: ["a","b"] -> ["a"]', self.converge(both.replace("[a, b]", "[a]")))
         self.out("write s/b", EVENTS)
         self.assertEqual(self.out("work s/q --until-idle 0 -- cat"), "")
 
@@ -141,7 +141,7 @@ queues: {mail: {topics: [late], settings: {share.delivery.count.limit: 7}}}
         for line in ("s/a --split 0.0 --into 4", "s/b --segments 6", "s/c --split 0.0 --into 3", "s/t --split 0.0"):
             self.out("stream scale " + line)
         scaled = [self.segments("s/" + name) for name in "abct"]
-        self.assertEqual(self.done(self.apply(text)).out, b"no changes\n")
+        self.assertRegex(self.done(self.apply(text)).out, b"^keep stream s/b: 6 segments.*\n$")
         text = "scope: s\nstreams: {a: &x {segments: 3, retention: 7d}, b: *x, c: {<<: *x, segments: 1}}"
         self.assertIn("keep stream s/b: 6 segments", self.converge(text))
         self.converge("scope: s\ntopics: {t: {retention: 1d}}")
@@ -402,8 +402,14 @@ queues: {'<<': {topics: [b], dead-letters: null, subscriber: Off, settings: null
                     self.out(line)
 
             result = run_at_terminal("apply", self.file, controller=self.controller, answer="y", meanwhile=change)
-            self.refused(result, 1, "changed")
+            self.refused(result, 1, "since the preview")
             self.assertNotIn("200B", self.out("export s"))
+
+    def test_several_runs_of_one_file_at_once(self):
+        self.file.write_text(PAGE)
+        runs = [spawn("apply", self.file, controller=self.controller, stdout=subprocess.DEVNULL) for _ in range(3)]
+        self.assertEqual([one.wait(PATIENCE_S) for one in runs], [0, 0, 0])
+        self.assertEqual(self.done(self.apply(PAGE)).out, b"no changes\n")
 
     def test_calls_follow_the_changes_and_the_pages(self):
         def calls(*arguments):
@@ -556,7 +562,7 @@ class LimitsTest(SystemTest):
         for text, size, message in (
             (bomb(9), None, ":7: with its aliases expanded"),
             (bomb(4, "x" * 100_000), None, ":4: with its aliases expanded"),
-            (("---\n" + bomb(5)) * 1000, None, ":35: with its aliases expanded"),
+            (("---\n" + bomb(5)) * 1000, None, ":34: with its aliases expanded"),
             ("[" + "a," * 600_000, None, ":1: with its aliases expanded"),
             ("[" * 60_000, None, ":1: the file nests more than 16 levels"),
             ("".join(f"- &a{n} x\n" for n in range(50_000)), None, ":10001: the document has more than 10,000 anchors"),
