@@ -115,9 +115,11 @@ Task<bool> HandOvers::pause_and_release(Move move) {
     ++paused_;
     store_.set_paused(move.container, true);
     const Deadline deadline = Deadline::after(clock, kPauseMax);
+    bool has_writers = true;
     // Answer what was admitted, so that no client has to guess whether its request took effect.
     while (is_in_progress(move) && !deadline.passed(clock)) {
         const std::optional<ContainerProgress> now = co_await store_.progress(move.container);
+        if (now) has_writers = now->appended_bytes > 0;
         if (!now || now->is_stopped || !now->has_uncommitted) break;
         co_await sleep_for(clock, kCommitsPoll);
     }
@@ -125,7 +127,8 @@ Task<bool> HandOvers::pause_and_release(Move move) {
     released_.insert(move.container);
     view_.wake();
     while (is_in_progress(move) && !deadline.passed(clock)) co_await view_.wait();
-    if (is_in_progress(move)) {
+    // The nodes of a new cluster are still busy with their start, and its empty containers delay nobody.
+    if (is_in_progress(move) && has_writers) {
         MR_LOG_WARN("the next owner of a container is late: it has not opened the log in time; see that node's log",
                     {"container", move.container.number()}, {"to_node", move.successor});
     }
