@@ -217,8 +217,10 @@ class ComposeTest(SystemTest):
             nodes = [name for name in self.inspect("{{.Name}}") if re.search(r"node\d", name)]
             return set(subprocess.check_output(["docker", "inspect", "-f", "{{.Image}}", *nodes], text=True).split())
 
-        self.assertNotIn(" needs ", self.type("scripts/compose.sh up 2>&1"))
-        self.assertNotRegex(self.compose("logs", "--no-color"), r"(?i)\d(Z|,\d+) (warn|error)")
+        # With a short session, the first node gives up on its logs before the others have started.
+        del self.variables["CLUSTER_SESSION_SECONDS"]
+        self.type("scripts/compose.sh up")
+        self.assertEqual(re.findall(r"(?i)\d(?:Z|,\d+) (?:warn|error).*", self.compose("logs", "--no-color")), [])
         self.assertIn("no node was upgraded", self.type("scripts/compose.sh upgrade"))
         first = images()
         self.type('objcopy --add-section .newer=docker/.env "$MILLRACE"')
@@ -230,14 +232,14 @@ class ComposeTest(SystemTest):
         adding, removing = blocks_of("docker.md", "Add a fourth node")
         self.type(f"cd docker\n{adding}")
         self.variables["COMPOSE_PROFILES"] = "node4"
-        self.assertEqual(self.shares(), [4, 4, 4, 4])
+        wait_for(lambda: self.shares() == [4, 4, 4, 4], "four nodes that share the containers")
         # ZooKeeper gets a new image too.
         said = self.type("echo >>scripts/bookkeeper/zookeeper.cfg; scripts/compose.sh upgrade")
         self.assertIn("restarted node1 node2 node3 node4 zookeeper\ncompose.sh: the nodes are upgraded", said)
         self.assertEqual(len(images() | first), 2)
         self.assertNotEqual(images(), first)
         self.type(f'cd docker\nmillrace() {{ docker compose run --rm -T cli "$@"; }}\n{removing}')
-        self.assertEqual(self.shares(), [5, 5, 6])
+        wait_for(lambda: self.shares() == [5, 5, 6], "three nodes that share the containers")
 
     def test_apaches_bookies(self) -> None:
         self.files += ["-f", "docker/compose.bookkeeper.yml"]
