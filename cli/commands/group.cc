@@ -145,7 +145,7 @@ struct GroupCommand {
         // A position moves only its own stream.
         const bool has_others = config->streams.size() > 1 || !arguments.streams.empty();
         if (!arguments.confirmation.is_dry_run && (stays || (has_others && place->position))) {
-            if (const auto recovered = groups.recover_readers(name); !recovered) return fail(line, recovered.error());
+            if (const auto recovered = recover_readers(); !recovered) return fail(line, recovered.error());
         }
         if (stays || has_others) config = config_at_stored_positions(client, name);
         if (!config) return fail(line, config.error());
@@ -216,6 +216,15 @@ private:
                              (arguments.streams.empty() ? "" : streams) + (before.workers ? " --state keep" : ""));
         }
         return report(ok(), "reset", {{"reset", true}, {"old_positions", positions}});
+    }
+
+    // A reset with --state completes the commits of dead workers by itself, also of those that a backup has kept.
+    Result<void> recover_readers() const {
+        if (!arguments.states.empty() && arguments.reset_to == "current") {
+            MR_TRY(const GroupDescription group, client.groups().describe(name));
+            if (group.workers) return ok();
+        }
+        return client.groups().recover_readers(name);
     }
 
     // Running workers go on at once, and several key ranges have no common position to return to.
