@@ -22,10 +22,10 @@ from demo_parts import PATIENCE_S, Load, exit_on_signals, millrace, plot_steps, 
 
 MACHINES = 100
 # A counter handles a little under 1,000 readings a second.
-LOW, HIGH = 500, 2500
-BACKLOG = 25_000
+LOW, HIGH = 300, 5000
+BACKLOG = 40_000
 WORKERS = 6
-PLATEAU_S = 8
+PLATEAU_S = 6
 
 
 class Sample(NamedTuple):
@@ -103,14 +103,16 @@ class Demo:
         plateau()
         load.rate = HIGH
         self.wait_for("a backlog", lambda: sample().uncounted > BACKLOG)
+        load.rate = LOW
+        plateau()
         mark(f"{WORKERS - 1} more start")
         for number in range(2, WORKERS + 1):
             self.start(f"counter{number}", "counter", "--slow")
-        self.wait_for("the backlog to shrink", lambda: sample().uncounted < BACKLOG * 3 / 4)
+        self.wait_for("the backlog to shrink", lambda: sample().uncounted < BACKLOG / 2)
         mark("a worker is killed")
         self.processes.pop("counter1").kill()
         # A worker commits once a second.
-        self.wait_for("the backlog to drain", lambda: sample().uncounted < 2 * HIGH)
+        self.wait_for("the backlog to drain", lambda: sample().uncounted < 3 * LOW)
         plateau()
         load.rate = 0
         load.join()
