@@ -170,7 +170,7 @@ millrace_system_test(moves rotating 80 cluster/moves_test.py REST BUSY NEEDS mav
 millrace_system_test(recover_logs rotating 8 cluster/recover_logs_test.py)
 millrace_system_test(recover rotating 20 cluster/recover_test.py)
 millrace_system_test(repair rotating 160 cluster/repair_test.py)
-millrace_system_test(cluster_producers always 15 cluster/state_test.py ProducersTest)
+millrace_system_test(cluster_producers always 20 cluster/state_test.py ProducersTest)
 millrace_system_test(cluster_state rotating 6 cluster/state_test.py REST)
 millrace_system_test(system_calls rotating 6 cluster/system_calls_test.py)
 millrace_system_test(zone_loss rotating 150 cluster/zone_loss.py ALONE)

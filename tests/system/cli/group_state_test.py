@@ -112,16 +112,16 @@ class StateTest(ShellTest):
         def reset(to, choice, *options):
             return self.done(self.cli("group", "reset", "s/g", "--to", to, "--state", choice, *options))
 
-        self.send(b"a 1", b"a 2")
+        self.send(b"a 1", b"a 4")
         worker = self.worker()
-        self.reach(worker, {b"a": 33})
+        self.reach(worker, {b"a": 35})
         for options in ((), ("--dry-run",)):
             self.refused(self.cli("group", "reset", "s/g", "--to", "head", *options), 1, "--state keep")
         words = ("group", "reset", "s/g", "--to", "head", "--state", "keep")
         self.refused(run_at_terminal(*words, controller=self.running.controller, answer="n"), 1, "twice", "[y/N]")
         self.assertIn(b"deletes the 1 state in table s/states", reset("head", "clear", "--dry-run").out)
         self.assertIn(b"lack", reset("tail", "clear", "--dry-run").out)
-        self.assertEqual(self.states(), {b"a": 33})
+        self.assertEqual(self.states(), {b"a": 35})
 
         self.assertNotIn("to undo", reset("tail", "clear").err)
         self.send(b"b 4")
@@ -129,26 +129,26 @@ class StateTest(ShellTest):
         body = json.dumps({"to": "head", "state": "clear"}).encode()
         url = f"http://{self.running.http}/api/v1/groups/s/g/reset"
         urlopen(Request(url, body, {"Content-Type": "application/json"}), timeout=PATIENCE_S).close()
-        self.reach(worker, {b"a": 33, b"b": 4})
+        self.reach(worker, {b"a": 35, b"b": 4})
 
         self.lines("stream", "create", "s/more")
         self.send(b"b 1", stream="s/more")
         file = Path(self.path("s.yaml"))
         file.write_text("scope: s\ngroups:\n  g:\n    streams: [t, more]\n")
         self.lines("apply", str(file))
-        self.reach(worker, {b"a": 33, b"b": 125})
+        self.reach(worker, {b"a": 35, b"b": 125})
         worker.finish()
 
         for undo in re.findall("to undo.*: millrace (.*)", reset("head", "keep").err):
             self.lines(*shlex.split(undo))
         self.send(b"a 3")
-        self.reach(self.worker(), {b"a": 1026, b"b": 125})
+        self.reach(self.worker(), {b"a": 1088, b"b": 125})
 
     def test_skips_checkpoints_mirrors_and_ordinary_readers_find_the_position(self):
-        self.send(b"a 1", b"bad\x01 text", b"a 2")
+        self.send(b"a 1", b"bad\x01 text", b"a 4")
         self.follow_the_error()
         worker = self.worker()
-        self.reach(worker, {b"a": 33})
+        self.reach(worker, {b"a": 35})
         worker.wait_for(lambda: self.json("group", "describe", "s/g")["unread_bytes"] == 0, "the skip")
         position = self.json("group", "describe", "s/g")["streams"][0]["position"]
         self.assertEqual(self.json("group", "checkpoint", "s/g")["positions"], [position])

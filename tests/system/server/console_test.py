@@ -19,13 +19,14 @@ from lib import SCALE
 from lib.bookies import new_address
 from lib.browser import DESKTOP, PHONE, Browser
 from lib.harness import SystemTest, wait_for
-from lib.kafka import NO_DELAY, KafkaCase, kcat
+from lib.kafka import NO_DELAY, KafkaCase, Program, kcat
 from lib.nodes import ClusterCase, needs_zookeeper
 from lib.raw_calls import OK, Http2, field
 from lib.rest_client import Rest
 from lib.schemas import body_of, record
 from lib.secure import SecureTest
 from lib.shell_user import ShellTest
+from lib.state_workers import WORKER
 
 MARKUP = '<img src=x onerror="window.injected=1"><script>window.injected=1</script>'
 
@@ -268,6 +269,23 @@ class ConsoleTest(InBrowser, ShellTest):
         self.see_lines([str(number) for number in range(49, 60)])
         browser.fill(prefix="item1")
         self.see_lines([str(number) for number in range(10, 20)])
+
+    def test_a_group_of_workers_shows_its_key_ranges_and_resets_its_states(self):
+        self.lines("stream", "create", "s/results")
+        self.lines("group", "create", "s/g", "t")
+        self.lines("write", "s/t", "--key-field", "1", stdin=b"k" * 100 + b" 7")
+        worker = Program(self.path("worker"), [WORKER, self.running.controller, "65536"])
+        self.addCleanup(worker.close)
+        self.visit("console/#/groups/s/g")
+        browser.see(f"0 – 1\t{worker.process.pid}\t0 B")
+        browser.click("s/states")
+        browser.see("k" * 100)
+        browser.click("s/g")
+        browser.click("Reset")
+        browser.fill(to="The tail: skip all unread events")
+        self.assertIn("deletes the 1 state in table s/states", self.preview())
+        self.confirm("s/g")
+        self.assertEqual(self.lines("table", "list", "s/states"), [])
 
     def test_a_dialog_spares_the_events_that_came_while_it_was_open(self):
         self.lines("stream", "create", "s/jobs", "--partitions", "2")
