@@ -95,7 +95,7 @@ Task<Result<records::BookmarkReply>> Bookmarks::open(Request request) {
         co_return allowed.error();
     }
     if (request.dry_run()) {
-        MR_CO_TRY_VOID(co_await streams_.check_is_live(key.scope));
+        if (!bookmark) MR_CO_TRY_VOID(co_await streams_.check_is_live(key.scope));
         co_return Reply{};
     }
     records::BookmarkRecord record;
