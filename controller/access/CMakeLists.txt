@@ -4,5 +4,5 @@
 millrace_library(access
   SOURCES audited.cc caller.cc guard.cc limit_calls.cc lookups.cc schema_calls.cc subject.cc
   USES auth base cluster controller load model proto registry rpc runtime schema telemetry)
-millrace_test(access SOURCES bookmark_calls_test.cc guard_test.cc topic_calls_test.cc
+millrace_test(access SOURCES bookmark_calls_test.cc dry_run_test.cc guard_test.cc topic_calls_test.cc
   USES access controller_testing controller auth cluster metadata_testing sim)

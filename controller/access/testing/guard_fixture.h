@@ -117,7 +117,7 @@ inline std::string request_for(const proto::ControllerMethod& row, const Namer& 
     // These requests name their stream in the same fields.
     const bool is_own = row.request == "HistoryRequest" || row.request.ends_with("TransactionsRequest") ||
                         row.request == "TopicRequest" || row.request == "BookmarkRequest" ||
-                        row.request == "CopyRequest";
+                        row.request == "CopyRequest" || row.request.starts_with("Worker");
     const auto request = is_own ? std::make_unique<records::HistoryRequest>() : new_message(row.request);
     fill_names(*request, namer);
     return request->SerializeAsString();
