@@ -26,7 +26,8 @@ std::string noise(std::size_t size) {
 ByteBuffer frame_of(std::string_view text) {
     ByteBuffer frame;
     const std::vector<ByteView> pieces{as_bytes(text.substr(0, 3)), {}, as_bytes(text.substr(3))};
-    EXPECT_EQ(compress(pieces, frame), !frame.empty());
+    const bool has_shrunk = compress(pieces, frame);
+    EXPECT_EQ(has_shrunk, !frame.empty());
     return frame;
 }
 
