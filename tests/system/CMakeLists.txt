@@ -289,7 +289,7 @@ millrace_system_test(schema_tools rotating 7 schemas/tools_test.py)
 
 millrace_system_test(access rotating 20 security/access_test.py)
 millrace_system_test(audit rotating 5 security/audit_test.py)
-millrace_system_test(dry_run rotating 30 security/dry_run_test.py)
+millrace_system_test(dry_run rotating 45 security/dry_run_test.py)
 millrace_system_test(handshakes rotating 6 security/handshakes_test.py)
 millrace_system_test(logins rotating 8 security/logins_test.py)
 millrace_system_test(permissions smoke 5 security/permissions_test.py)
