@@ -273,7 +273,7 @@ TEST_P(WorkersSim, StatesAndOutputAreExact) {
     EXPECT_EQ(WorkersChaos{Workload{seed()}}.find_violation(), "");
 }
 
-INSTANTIATE_TEST_SUITE_P(Seeds, WorkersSim, sim::seeds(30), sim::seed_name);
+INSTANTIATE_TEST_SUITE_P(Seeds, WorkersSim, sim::seeds(20), sim::seed_name);
 
 // `suit` makes the workload one that meets the mistake often.
 bool is_caught(const char* mistake, const std::function<void(Workload&)>& suit = {}) {

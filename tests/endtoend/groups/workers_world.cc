@@ -202,6 +202,7 @@ StateOptions WorkersWorld::options() const {
         Line line = Line::parse(as_text(event.payload));
         MR_CHECK(line.key == key.name);
         line.found = word_for(key.state);
+        if (trace_level() > 1) trace("handling " + spell_segment(event.segment) + " " + line.text());
         if (setup.has_table) advance(key.state, line);
         return setup.has_output ? key.write(0, key.name, line.text()) : ok();
     };
@@ -461,8 +462,10 @@ std::string WorkersWorld::check_key(const std::string& key, const Counts& counts
         std::set<int>& numbers = seen[line.producer];
         const std::string event = "event " + text.substr(0, 30);
         if (!numbers.insert(line.number).second) return event + " counts twice";
-        if (line.producer != Producer::kAtRandom && line.number != std::ssize(numbers))
-            return event + " comes too early";
+        // The writer of a topic gives a stale record its right partition if it has to send it again.
+        const bool is_ordered =
+            line.producer != Producer::kAtRandom && (line.producer != Producer::kByOtherKey || !setup.is_topic);
+        if (is_ordered && line.number != std::ssize(numbers)) return event + " comes too early";
         if (state && line.found == "-" && erasures_left-- > 0) state.reset();
         if (line.found != word_for(state)) return event + " should have found " + word_for(state);
         if (setup.has_table) advance(state, line);
