@@ -31,7 +31,8 @@ std::string spell_table(const TableName& table) {
 Error other_table(const GroupName& group, const TableName& used, const TableName& given) {
     return {ErrorCode::kFailedPrecondition, "the workers of group " + group.to_string() + " have " + spell_table(used) +
                                                 ", and this one has " + spell_table(given) +
-                                                ". Give it the same, or reset the group with `--state clear`"};
+                                                ". Give it the same, or run `millrace group reset " +
+                                                group.to_string() + " --to head --state clear`"};
 }
 
 class Conversion {

@@ -81,7 +81,7 @@ private:
     // The worker is unusable afterwards, because the handler may have changed a state by half.
     void note_exception() {
         failure_ = core_->about_running_event(
-            {ErrorCode::kFailedPrecondition, "the worker's handler has thrown an exception"});
+            {ErrorCode::kFailedPrecondition, "the worker's `key` or `handle` has thrown an exception"});
         // The exception may end the program, so only the log can name the event.
         (void)block_on<void>(client_.home, [this]() -> Task<Result<void>> {
             MR_LOG_WARN("a worker has failed", {"reason", *failure_});

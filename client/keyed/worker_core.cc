@@ -231,6 +231,11 @@ private:
     Task<Result<void>> judge_failure(Error error, std::string id) {
         // A fence is the ordinary end of a range whose keys another worker needs.
         if (error.is(ErrorCode::kFenced)) co_return ok();
+        // An heir has consumed the slots of a range that was frozen.
+        if (error.is(ErrorCode::kVersionMismatch)) {
+            const Result<void> lost = co_await unless_lost(error, id);
+            if (lost) co_return ok();
+        }
         MR_LOG_WARN("a worker's commit has failed", {"group", workplace_.group.to_string()}, {"reason", error});
         retry_at_ = client_.runtime.clock.now() + backoff_.next();
         if (can_pass(error)) co_return ok();

@@ -229,6 +229,12 @@ group::State WorkersAdmin::state_at(const proto::PositionList& position) const {
 
 Task<Result<void>> WorkersAdmin::add_ranges(GroupDescription& description) const {
     GroupDescription::Workers workers{table_of(record()), {}, reply_.refusal()};
+    // A reset that keeps the states would adopt that table, so it must not pass for exact.
+    if (const records::WorkersTable& table = record().table();
+        workers.refusal.empty() && !table.name().empty() && table.number() == 0 && !table.adopts()) {
+        workers.refusal = "no worker has got table " + workers.table.to_string() +
+                          " yet. If it holds earlier states, these may not fit the group's position";
+    }
     std::map<std::string, std::vector<GroupDescription::Segment>> read;  // by worker
     for (int i = 0; i < record().ranges_size(); ++i) {
         const records::RangeRecord& range = record().ranges(i);

@@ -66,7 +66,10 @@ Task<Result<records::WorkerOrders>> Crew::sync(records::WorkerSync request) {
         look_soon();
     }
     for (;; co_await changed_.wait_until(context_.runtime.clock, end)) {
-        MR_CO_TRY_VOID(check_view(request));
+        // A refused worker ends without another call, so it must get no range.
+        const Result<void> fits = check_view(request);
+        if (!fits || !view_->refusal.empty()) roster_.evict(request.worker());
+        MR_CO_TRY_VOID(fits);
         records::WorkerOrders orders = orders_for(request);
         const bool has_news = orders.stamp() != request.stamp() && orders.revision() >= request.revision();
         if (!has_news && now() < end && !request.leaves() && !roster_.is_overtaken(request) && !gate_.closed())
