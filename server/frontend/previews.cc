@@ -178,6 +178,12 @@ Task<Result<void>> describe_limits(Review& review, StreamName stream, RetentionP
                 shortened.push_back(delay + (" to " + std::to_string(number_of(next, delay))));
         }
     }
+    // "At most" has deleted all beyond it already, so a new "at least" above it deletes no more.
+    const auto cap = [](auto& least, const auto& most) {
+        if (most) least = std::min(least.value_or(INT64_MAX), *most);
+    };
+    cap(before.age_ms, before.max_age_ms);
+    cap(before.topic_bytes, before.max_bytes);
     const ByteCount all = co_await kept_bytes(review.client, stream);
     std::vector<ByteCount> excesses;  // one for each limit that falls
     const auto falls = [&](auto limit) { return after.*limit && after.*limit < (before.*limit).value_or(INT64_MAX); };
@@ -231,7 +237,42 @@ Task<std::string> table_deletion(ClientCore& client, TableName table) {
     co_return "deletes table " + table.to_string() + " with " + size;
 }
 
-// Names each object of the scope. A stream comes with its id, because a user may replace it while a question is open.
+// Tells an object from a later one of the same name. It is empty for a bookmark, which has no id.
+Task<Result<std::string>> identity_in_scope(ClientCore& client, std::string scope, std::string kind, std::string name) {
+    std::string identity;
+    if (kind == "stream") {
+        records::CopyRequest request;
+        request.set_scope(scope);
+        request.set_stream(name);
+        MR_CO_TRY(const auto stream, co_await client::ask(client.controller, proto::kDescribeCopyMethod, request));
+        identity = std::to_string(stream.id());
+    } else if (kind == "table") {
+        const TableName table{scope, name};
+        MR_CO_TRY(const auto layout, co_await client::table::fetch_layout(client.controller, table));
+        for (const auto& partition : layout.partitions) identity += std::to_string(partition.id.value) + " ";
+    } else if (kind == "group") {
+        const GroupName group{scope, name};
+        MR_CO_TRY(const auto stored, co_await client::group::fetch_config(client.controller, group));
+        identity = to_hex(stored.id);
+    } else if (kind == "queue") {
+        records::KafkaGroupsRequest request;
+        request.set_action(records::KafkaGroupsRequest::DESCRIBE);
+        request.set_scope(scope);
+        request.set_group(name);
+        MR_CO_TRY(const auto found, co_await ask_kafka_groups(client.controller, request));
+        identity = std::to_string(found.groups(0).nonce());
+    } else if (kind == "schema") {
+        records::SchemaRequest request;
+        request.set_action(records::SchemaRequest::LIST_VERSIONS);
+        request.set_scope(scope);
+        request.set_subject(name);
+        MR_CO_TRY(const auto found, co_await client::ask(client.controller, proto::kReadSchemasMethod, request));
+        for (const auto& version : found.versions()) identity += std::to_string(version.id()) + " ";
+    }
+    co_return identity;
+}
+
+// Names each object of the scope with its identity, because a user may replace it while a question is open.
 Task<std::string> walk_scope(Review& review, std::string scope) {
     std::string contents;
     for (const std::string kind : kKindsInScope) {
@@ -240,12 +281,9 @@ Task<std::string> walk_scope(Review& review, std::string scope) {
         if (!names) continue;
         for (const std::string& name : *names) {
             contents += kind + " " + name + "\n";
-            if (kind == "stream" && review.has_token()) {
-                records::CopyRequest request;
-                request.set_scope(scope);
-                request.set_stream(name);
-                const auto stream = co_await client::ask(review.client.controller, proto::kDescribeCopyMethod, request);
-                if (stream) contents += std::to_string(stream->id());
+            if (review.has_token()) {
+                const auto identity = co_await identity_in_scope(review.client, scope, kind, name);
+                if (identity) contents += *identity + "\n";
             }
             if (!review.is_preview()) continue;
             if (kind == "stream")

@@ -153,6 +153,18 @@ class ConfirmationTest(SystemTest):
             ("group delete s/mail", ["group delete s/mail", "group create s/mail my_orders --share"], "group list"),
             ("group delete s/app", ["group reset s/app --to tail"], "group list"),
             ("scope delete s --recursive", ["stream create s/late"], "stream list s"),
+            ("scope delete s --recursive", ["table delete s/prices", "table create s/prices"], "table list"),
+            ("scope delete s --recursive", ["group delete s/indexer", "group create s/indexer web"], "group list"),
+            (
+                "scope delete s --recursive",
+                ["group delete s/mail", "group create s/mail my_orders --share"],
+                "group list",
+            ),
+            (
+                "scope delete s --recursive",
+                ["schema delete s/web", "schema register s/web - --type avro"],
+                "schema list s",
+            ),
         ):
             seen = []
 
