@@ -81,7 +81,8 @@ int apply_file(const CommandLine& line, const std::string& path, const Confirmat
         if (done) return run.report(plan.kept);
         // Another run may apply the same file at this moment. An answer, however, holds only for the plan that it saw.
         if (done.error().is(ErrorReason::kChangedSincePreview) && !run.has_asked && plans < kPlansMax) continue;
-        return fail(line, done.error()), !planned && done.error().is(ErrorCode::kInvalidArgument) ? kUsage : kFailed;
+        const bool is_mistake = done.error().is(ErrorCode::kInvalidArgument) || done.error().is(ErrorCode::kTooLarge);
+        return fail(line, done.error()), !planned && is_mistake ? kUsage : kFailed;
     }
 }
 

@@ -27,6 +27,8 @@ kafka::groups::ShareSettings rules_of(const QueueCall& creation) {
     return kafka::groups::share_settings({creation.settings().begin(), creation.settings().end()});
 }
 
+Error queue_without_topics() { return {ErrorCode::kInvalidArgument, "a queue needs topics, as in 'topics: [orders]'"}; }
+
 Change sending(QueueCall request) {
     return [request = std::move(request)](Review& review) -> Result<void> {
         const auto reply = await(review, server::change_kafka_group(review, request));
@@ -142,9 +144,18 @@ struct QueuePlanner {
         if (letters->topic != target || names_topic(now.creation, target) || now.deleted.contains(target))
             return refused_change("dead letters need a topic that the queue does not read");
         MR_TRY(const auto present, plan.server_streams.find(stream));
-        if (present && plan.streams_of_file.contains(stream) &&
-            value_of(present->setup.settings, kafka::groups::kTakesDeadLettersSetting) != "true")
-            trial.mutable_settings()->erase(kDeadLettersSetting);
+        if (!present) return ok();
+        if (present->segments == 0)
+            return refused_change("topic '" + target + "' is sealed, so it takes no dead letters");
+        if (!plan.streams_of_file.contains(stream) ||
+            value_of(present->setup.settings, kafka::groups::kTakesDeadLettersSetting) == "true")
+            return ok();
+        // The server checks the user's rights before it looks at the topic.
+        QueueCall probe = call(QueueCall::CONFIGURE);
+        (*probe.mutable_settings())[kDeadLettersSetting] = target;
+        const auto allowed = preview_change(plan.client, sending(probe));
+        if (!allowed && allowed.error().is(ErrorCode::kPermissionDenied)) return allowed.error();
+        trial.mutable_settings()->erase(kDeadLettersSetting);
         return ok();
     }
 
@@ -156,7 +167,7 @@ struct QueuePlanner {
     }
 
     Result<void> create() {
-        if (wanted.creation.topics().empty()) return refused_change("a queue needs topics, as in 'topics: [orders]'");
+        if (wanted.creation.topics().empty()) return queue_without_topics();
         QueueCall request = configuration(QueueCall::CREATE_SHARE);
         QueueCall trial = request;
         MR_TRY_VOID(add_new_topics(request, trial));
@@ -194,7 +205,7 @@ struct QueuePlanner {
                 removed.add_topics()->set_name(topic);
         }
         if (removed.topics().empty()) return ok();
-        if (wanted.creation.topics().empty()) return refused_change("a queue needs topics, as in 'topics: [orders]'");
+        if (wanted.creation.topics().empty()) return queue_without_topics();
         return plan.add_step(sending(removed));
     }
 

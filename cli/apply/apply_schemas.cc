@@ -82,6 +82,8 @@ struct SchemaPlanner {
     struct History {
         std::vector<std::uint32_t> numbers{};    // of the registered versions
         std::vector<schema::Source> versions{};  // once needed: the registered ones, and then the planned ones
+        std::map<std::string, std::shared_ptr<PlannedVersion>> added{};  // the planned ones, by their meaning
+        std::shared_ptr<PlannedVersion> last_added{};
     };
     std::map<std::string, History> histories{};
     std::uint32_t scope_rule_before = schema::kBackward;
@@ -142,14 +144,14 @@ struct SchemaPlanner {
         std::vector<std::uint32_t> listed;
         for (const SubjectSetup::Version& one : subject.versions) listed.push_back(planned.at(&one)->number);
         const bool registers = std::erase(listed, 0U) > 0;
-        if (listed.empty()) return;
+        const History& history = histories[subject.name];
         const std::string name = "schema " + scope.name + "/" + subject.name;
-        for (const std::uint32_t number : histories[subject.name].numbers) {
-            if (number > std::ranges::min(listed) && std::ranges::count(listed, number) == 0)
+        for (const std::uint32_t number : history.numbers) {
+            if (!listed.empty() && number > std::ranges::min(listed) && std::ranges::count(listed, number) == 0)
                 plan.keep(name, "version " + std::to_string(number) + ", which only 'millrace schema delete' removes");
         }
-        const bool ends_older =
-            registers ? planned.at(&subject.versions.back())->number > 0 : listed.back() != std::ranges::max(listed);
+        const bool ends_older = registers ? planned.at(&subject.versions.back()) != history.last_added
+                                          : listed.back() != std::ranges::max(listed);
         if (ends_older) plan.keep(name, "the order of its versions, in which the file's last is not the newest");
     }
 
@@ -185,7 +187,7 @@ struct SchemaPlanner {
         if (!is_first) return slot->second;
         if (index > 0) MR_TRY_VOID(visit(subject, index - 1));
         const auto format = static_cast<schema::Format>(record.format());
-        const auto version = std::make_shared<PlannedVersion>(PlannedVersion{
+        auto version = std::make_shared<PlannedVersion>(PlannedVersion{
             {format, format == schema::Format::kProtobuf ? record.text() : schema::without_comments(record.text())}});
         Imports imports;
         for (const auto& reference : record.references()) {
@@ -202,7 +204,7 @@ struct SchemaPlanner {
     }
 
     Result<void> find_or_add(const SubjectSetup& subject, std::size_t index, const Imports& imports,
-                             const std::shared_ptr<PlannedVersion>& version) {
+                             std::shared_ptr<PlannedVersion>& version) {
         const records::SchemaRecord& record = subject.versions[index].record;
         RegistryCall request = registry_request(RegistryCall::LOOK_UP, scope.name, subject.name);
         const bool has_imports = std::ranges::all_of(imports, [](const auto& one) { return one->number > 0; });
@@ -213,6 +215,14 @@ struct SchemaPlanner {
         }
         MR_TRY(const auto parsed, schema::Schema::parse(version->source));
         MR_TRY(History* const history, history_of(subject.name));
+        // A file may return to an earlier version, which the registry does not add again.
+        std::string meaning = std::string{schema::format_name(parsed->format())} + parsed->meaning(false);
+        for (const schema::Source::Import& one : version->source.imports) meaning += "\n" + one.name + "\n" + one.text;
+        for (const auto& reference : record.references()) meaning += "\n" + reference.subject();
+        const auto [same, is_new] = history->added.emplace(std::move(meaning), version);
+        version = same->second;
+        if (!is_new) return ok();
+        history->last_added = version;
         const std::uint32_t mode = subject.compatibility != 0 ? subject.compatibility : scope_rule;
         MR_TRY(const std::string conflict, first_conflict(*parsed, history->versions, mode));
         const std::string breach =

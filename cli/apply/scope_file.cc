@@ -5,9 +5,13 @@
 
 #include <algorithm>
 #include <array>
+#include <cerrno>
+#include <cstdio>
 #include <filesystem>
 #include <map>
+#include <memory>
 #include <set>
+#include <system_error>
 
 #include <CLI/CLI.hpp>
 
@@ -91,7 +95,7 @@ Result<std::vector<YamlNode>> settings_in(const YamlNode& entry,
     MR_TRY_VOID(entry["settings"].expect(kMapping));
     std::vector<YamlNode> settings;
     for (YamlNode one : entry["settings"].items()) {
-        if (one.is_null()) continue;
+        if (one.is_null() || one.key.starts_with("x-")) continue;
         if (one.kind == kList) {
             MR_TRY(const auto items, names_in(one));
             for (const YamlNode& item : items) one.text += (one.text.empty() ? "" : ",") + item.text;
@@ -354,14 +358,53 @@ struct ScopeReader {
     }
 };
 
+// A pipe shows its size only at its end. So all but its first megabytes wait in a temporary file until then.
+Result<std::string> load_piped_yaml(const std::string& source) {
+    constexpr std::size_t kBytesInMemory = 4 << 20;
+    using File = std::unique_ptr<std::FILE, int (*)(std::FILE*)>;
+    const auto failure = [&source](const char* verb) {
+        const std::string cause = std::generic_category().message(errno);
+        return Error{ErrorCode::kIo, std::string{verb} + " '" + source + "': " + cause};
+    };
+    const File pipe{std::fopen(source.c_str(), "rbe"), std::fclose};
+    if (!pipe) return failure("cannot open");
+    File rest{nullptr, std::fclose};
+    std::string bytes;
+    std::size_t size = 0;
+    for (std::string chunk(64 << 10, '\0'); std::feof(pipe.get()) == 0;) {
+        const std::size_t count = std::fread(chunk.data(), 1, chunk.size(), pipe.get());
+        if (std::ferror(pipe.get()) != 0 && errno != EINTR) return failure("cannot read");
+        if (std::ferror(pipe.get()) != 0) std::clearerr(pipe.get());
+        size += count;
+        if (size > kYamlBytesMax) return file_too_large(source, kYamlBytesMax);
+        if (size <= kBytesInMemory) {
+            bytes.append(chunk, 0, count);
+            continue;
+        }
+        if (!rest) rest.reset(std::tmpfile());
+        if (!rest || std::fwrite(chunk.data(), 1, count, rest.get()) != count)
+            return failure("/tmp cannot hold a copy of");
+    }
+    const std::size_t kept = bytes.size();
+    bytes.resize(size);
+    if (rest && (std::fseek(rest.get(), 0, SEEK_SET) != 0 ||
+                 std::fread(bytes.data() + kept, 1, size - kept, rest.get()) != size - kept))
+        return failure("/tmp cannot hold a copy of");
+    return at_place("'" + source + "'", decode_text(bytes));
+}
+
+Result<std::string> load_yaml(const std::string& source) {
+    std::error_code is_unknown;
+    if (std::filesystem::is_other(source, is_unknown)) return load_piped_yaml(source);
+    if (std::filesystem::file_size(source, is_unknown) > kYamlBytesMax && !is_unknown)
+        return file_too_large(source, kYamlBytesMax);
+    return load_text_file(source, kYamlBytesMax);
+}
+
 }  // namespace
 
 Result<std::vector<ScopeSetup>> read_scope_file(const CommandLine& line, const std::string& path) {
-    const std::string source = path == "-" ? "/dev/stdin" : path;
-    std::error_code is_unknown;
-    if (std::filesystem::file_size(source, is_unknown) > kYamlBytesMax && !is_unknown)
-        return file_too_large(source, kYamlBytesMax);
-    MR_TRY(const std::string text, load_text_file(source, kYamlBytesMax));
+    MR_TRY(const std::string text, load_yaml(path == "-" ? "/dev/stdin" : path));
     MR_TRY(const std::vector<YamlNode> documents, parse_yaml(path == "-" ? "stdin" : path, text));
     if (documents.empty()) return Error{ErrorCode::kInvalidArgument, path + " is empty. Begin it with 'scope: NAME'"};
     std::map<std::string, ScopeReader> readers;

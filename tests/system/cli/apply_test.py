@@ -228,12 +228,15 @@ queues: {mail: {topics: [late], settings: {share.delivery.count.limit: 7}}}
     def test_the_plan_refuses_dead_letters_that_the_server_would_refuse(self):
         text = "scope: s\ntopics: {a: {partitions: 1}, d_l: {partitions: 1}}\nqueues: {%s}"
         self.converge(text % "q: {topics: [a], dead-letters: d_l}")
+        self.out(f"stream create s/over --partitions 1 --set {TAKES_LETTERS}=true")
+        self.out("stream seal s/over")
         for file, code, message in (
             (text % "q: {topics: [a, d_l], dead-letters: d_l}", 2, "dead letters need a topic"),
             (text % "q: {topics: [d_l], dead-letters: a}", 1, "dead letters need a topic"),
             ("scope: s\nqueues: {new: {topics: [a], dead-letters: d.l}}", 1, "dead letters need a topic"),
             ("scope: s\nqueues: {new: {topics: [d_l], dead-letters: a}}", 2, TAKES_LETTERS),
             ("scope: s\nqueues: {new: {topics: [a], dead-letters: typo}}", 1, "has stream s/typo"),
+            ("scope: s\nqueues: {new: {topics: [a], dead-letters: over}}", 1, "is sealed"),
         ):
             with self.subTest(file):
                 self.refused(self.apply(file, "--dry-run"), code, message)
@@ -280,7 +283,7 @@ queues: {mail: {topics: [late], settings: {share.delivery.count.limit: 7}}}
             ("  indexer:", "  other: {streams: [typo]}\n  indexer:", 1, "has stream shop/typo"),
             ("  mail:", "  other: {topics: [clicks]}\n  mail:", 1, "'clicks' is no topic"),
             ("  orders:\n    partitions: 4", "  orders:\n    partitions: 3", 1, "cannot lose any"),
-            ("  mail:", "  other:\n  mail:", 1, "a queue needs topics"),
+            ("  mail:", "  other:\n  mail:", 2, "a queue needs topics"),
             ("  prices:\n    key-bytes: 16", "  prices:", 1, "key-bytes: 16 -> 64"),
             ("- text: |", "- file: nothing.avsc\n      - text: |", 2, "nothing.avsc"),
             ("- text: |", "- {type: avro, text: '{}'}\n      - text: |", 2, "type"),
@@ -312,7 +315,7 @@ compatibility: null
 streams:
 topics:
   x-a: {<<: [*week, *compact], x-owner: billing}
-  b: {!!merge <<: *week, retention: null, settings: {cleanup.policy: []}}
+  b: {!!merge <<: *week, retention: null, settings: {cleanup.policy: [], x-why: audit}}
 ---
 scope: s
 groups: {g: {streams: [b], subscriber: yes}}
@@ -363,6 +366,18 @@ queues: {'<<': {topics: [b], dead-letters: null, subscriber: Off, settings: null
             (file({"hash": "millrace"}, new), "no changes"),
         ):
             self.assertRegex(self.done(self.apply(text)).out.decode(), f"^{said}.*\n$")
+
+    def test_a_file_may_return_to_an_earlier_schema(self):
+        versions = [{"text": record("R", a=kind)} for kind in ("int", "long", "int")]
+        said = self.converge(json.dumps({"scope": "s", "schemas": {"x": {"versions": versions}}}))
+        self.assertRegex(said, "^create scope s\n(register .*\n){2}keep schema s/x: the order.*\n$")
+
+    def test_a_retention_beyond_the_old_maximum_needs_no_confirmation(self):
+        text = "scope: s\nstreams: {a: {%s}}"
+        self.converge(text % "keep-at-most: 30d")
+        self.out("write s/a", EVENTS)
+        self.refused(self.apply(text % "retention: 29d"), 1, "--yes")
+        self.done(self.apply(text % "retention: 40d"))
 
     def test_an_export_after_a_deletion_fits_its_server_and_a_new_one(self):
         readers = "groups: {g: {streams: [a, b]}, h: {streams: [b]}}\nqueues: {q: {topics: [a, b]}, r: {topics: [b]}}"
@@ -527,28 +542,39 @@ class RandomFilesTest(ApplyCase):
 
 class TeamsTest(SecureTest):
     def test_a_name_beyond_the_prefix_stops_every_change(self):
-        self.secrets.add_user("pay", "prn::/scope:s/stream:pay*,READ_UPDATE;")
+        self.secrets.add_user(
+            "pay", "prn::/scope:s/stream:pay*,READ_UPDATE;prn::/scope:s/reader-group:pay*,READ_UPDATE;"
+        )
         controller = self.secure_server().controller
 
-        def apply(names, user):
-            text = json.dumps({"scope": "s", "streams": dict.fromkeys(names)})
+        def apply(names, user, **sections):
+            text = json.dumps({"scope": "s", "streams": dict.fromkeys(names), **sections})
             return self.secrets.run(controller, "apply", "-", stdin=text.encode(), user=user)
 
         self.done(apply((), "admin"))
         self.refused(apply(("pay1", "shop"), "pay"), 1, "user 'pay' needs")
         self.assertEqual(self.done(apply(("pay1",), "pay")).out, b"create stream s/pay1\n")
         self.assertEqual(self.done(apply(("pay1",), "pay")).out, b"no changes\n")
+        topics, queue = dict.fromkeys(("payin", "paydead")), {"topics": ["payin"]}
+        self.done(apply((), "pay", topics=topics, queues={"payq": queue}))
+        with_letters = apply((), "pay", topics=topics, queues={"payq": queue | {"dead-letters": "paydead"}})
+        self.assertEqual((with_letters.code, with_letters.out), (1, b""), with_letters)
+        self.assertIn("user 'pay' needs", with_letters.err)
 
 
 class LimitsTest(SystemTest):
-    def refusal(self, text, size=None):
+    def refusal(self, text, size=None, piped=False):
         """Returns the error, and the most memory in KiB."""
         file = Path(self.path("file.yaml"))
         file.write_text(text)
         os.truncate(file, size or len(text))
-        with spawn(
-            "apply", file, controller=f"127.0.0.1:{reserve_port()}", stderr=subprocess.PIPE, text=True
-        ) as process:
+        nowhere = f"127.0.0.1:{reserve_port()}"
+        with (
+            subprocess.Popen(["cat", file if piped else os.devnull], stdout=subprocess.PIPE) as cat,
+            spawn(
+                "apply", "-" if piped else file, controller=nowhere, stdin=cat.stdout, stderr=subprocess.PIPE, text=True
+            ) as process,
+        ):
             error = process.stderr.read()
             _, status, usage = os.wait4(process.pid, 0)
         self.assertEqual(os.waitstatus_to_exitcode(status), 2, error)
@@ -574,6 +600,10 @@ class LimitsTest(SystemTest):
                 error, memory = self.refusal(text + "\n\t}", size)
                 self.assertIn(message, error)
                 self.assertLess(memory - least, 12 * 1024)
+        error, memory = self.refusal("", 1 << 30, piped=True)
+        self.assertIn("larger than 64 MiB", error)
+        self.assertLess(memory - least, 12 * 1024)
+        self.assertIn(":60001: unknown key 'last'", self.refusal(f"#{'x' * 99}\n" * 60_000 + "last: 1", piped=True)[0])
 
 
 if __name__ == "__main__":
