@@ -83,14 +83,18 @@ struct GroupCommand {
         return report(ok(), *created ? "created" : "exists already", {{"created", *created}});
     }
 
+    Result<client::group::PendingSkips> skips_of(const GroupDescription& group) const {
+        return client::call_core<client::group::PendingSkips>(
+            client, [&](client::ClientCore& core) { return client::group::pending_skips(core, name, group); });
+    }
+
     int describe() const {
         const auto group = client.groups().describe(name);
         if (!group) return fail_or_try_kafka(records::KafkaGroupsRequest::DESCRIBE, group.error());
         const auto lags = client::call_core<std::vector<server::SegmentLag>>(
             client, [&](client::ClientCore& core) { return server::rest::segment_lags(core, *group); });
         if (!lags) return fail(line, lags.error());
-        const auto skips = client::call_core<client::group::PendingSkips>(
-            client, [&](client::ClientCore& core) { return client::group::pending_skips(core, name, *group); });
+        const auto skips = skips_of(*group);
         if (!skips) return fail(line, skips.error());
         std::string text = group_as_tables(name, *group, *lags, unix_now_ms()) + (skips->empty() ? "" : "\n");
         auto json = nlohmann::ordered_json::parse(server::group_as_json(name, *group));
@@ -181,10 +185,12 @@ private:
         const std::vector<GroupStream>& starts = next.streams;
         const auto config = client.groups().configuration(name);
         GroupDescription before;
+        client::group::PendingSkips forgotten;
         const auto change = [&](Review& review) -> Result<void> {
             MR_TRY_VOID(await(review, server::review_reset(review, name, next)));
             // A reset also repairs a group that cannot be described.
             if (auto now = client.groups().describe(name)) before = std::move(*now);
+            if (auto skips = skips_of(before)) forgotten = std::move(*skips);
             MR_TRY(const auto of_workers,
                    await(review, server::review_states(review, name, before, next, arguments.states,
                                                        arguments.reset_to == "current")));
@@ -214,6 +220,11 @@ private:
             remark(line, std::string{before.workers ? "to undo before a worker starts" : "to undo"} +
                              ": millrace group reset " + name.to_string() + " --to " + positions.back() +
                              (arguments.streams.empty() ? "" : streams) + (before.workers ? " --state keep" : ""));
+        }
+        for (const auto& [in, offset] : forgotten) {
+            remark(line, std::string{can_undo(before) ? "to undo, then" : "to skip an event again"} +
+                             ": millrace group skip " + name.to_string() + " " + spell_segment(in.id) + "@" +
+                             std::to_string(offset) + " --stream " + in.stream.to_string());
         }
         return report(ok(), "reset", {{"reset", true}, {"old_positions", positions}});
     }

@@ -10,6 +10,7 @@
 #include "client/control/call_into.h"
 #include "client/group/calls.h"
 #include "client/group/group_admin.h"
+#include "client/group/skips.h"
 #include "client/streams/stream_admin.h"
 #include "client/table/calls.h"
 #include "client/table/iterator.h"
@@ -337,6 +338,14 @@ Task<void> describe_reset(Review& review, GroupName group, const std::vector<Gro
                        (next->from ? next->from->to_string() : "the head"),
                    skipped != 0);
     }
+    for (const GroupStream& one : starts) {
+        const auto is_it = [&one](const GroupDescription::Stream& old) { return old.position.stream == one.stream; };
+        if (std::ranges::any_of(now->streams, is_it)) continue;
+        review.add("  adds " + one.stream.to_string() + " from " + (one.from ? one.from->to_string() : "the head"),
+                   false);
+    }
+    const auto skips = co_await client::group::pending_skips(review.client, group, *now);
+    if (skips && !skips->empty()) review.add("  forgets " + counted(skips->size(), "pending skip"), false);
 }
 
 }  // namespace

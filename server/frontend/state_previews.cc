@@ -62,6 +62,13 @@ Task<Result<std::optional<WorkerReset>>> review_states(Review& review, GroupName
                         "group " + group.to_string() + " has states in table " + table_of(now) +
                             ", which fit only its present position. Add --state clear to delete them, or --state keep"};
     }
+    // The group names its table only while it has workers, so nothing would be cleared.
+    if (states == "clear" && !now.workers && !now.streams.empty()) {
+        co_return Error{ErrorCode::kFailedPrecondition,
+                        "group " + group.to_string() +
+                            " has no workers with a table. Reset it without --state, and remove any earlier states "
+                            "with `millrace table delete`"};
+    }
     const WorkerReset reset{states == "clear" ? WorkerReset::States::kClear : WorkerReset::States::kKeep, stays};
     if (review.is_preview() && now.workers) co_await describe_states(review, std::move(now), std::move(next), reset);
     co_return std::optional{reset};

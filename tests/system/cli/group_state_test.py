@@ -147,6 +147,10 @@ class StateTest(ShellTest):
     def test_skips_checkpoints_mirrors_and_ordinary_readers_find_the_position(self):
         self.send(b"a 1", b"bad\x01 text", b"a 4")
         self.follow_the_error()
+        reset = ("group", "reset", "s/g", "--to", "head", "--state")
+        self.assertIn(b"forgets 1 pending skip", self.done(self.cli(*reset, "keep", "--dry-run")).out)
+        for undo in re.findall("to (?:undo|skip).*: millrace (.*)", self.done(self.cli(*reset, "clear")).err):
+            self.lines(*shlex.split(undo))
         worker = self.worker()
         self.reach(worker, {b"a": 35})
         worker.wait_for(lambda: self.json("group", "describe", "s/g")["unread_bytes"] == 0, "the skip")
@@ -163,6 +167,7 @@ class StateTest(ShellTest):
 
         self.lines("group", "unmark", "s/g")
         self.assertEqual(self.lines("read", "s/t", "--group", "g"), ["a 3"])
+        self.refused(self.cli(*reset, "clear"), 1, "millrace table delete")
         self.lines("table", "delete", "s/states")
 
 
