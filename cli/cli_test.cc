@@ -12,6 +12,7 @@
 #include "cli/input/key_rule.h"
 #include "cli/input/line_reader.h"
 #include "cli/render/text_table.h"
+#include "common/base/error_reasons.h"
 #include "common/base/text.h"
 
 namespace millrace::cli {
@@ -373,11 +374,12 @@ TEST(Grammar, RefusesWrongUsageNamingTheCulpritAndHinting) {
 }
 
 // Returns the text that the command line prints after the error's own.
-std::string advice_after(const char* command, ErrorCode code, const char* detail) {
+std::string advice_after(const char* command, ErrorCode code, const char* detail,
+                         ErrorReason reason = ErrorReason::kNone) {
     CommandLine line;
     line.command = command;
     testing::internal::CaptureStderr();
-    fail(line, Error{code, detail});
+    fail(line, Error{code, detail}.because(reason));
     const std::string printed = testing::internal::GetCapturedStderr();
     return printed.substr(printed.find(detail) + std::string_view{detail}.size());
 }
@@ -391,11 +393,11 @@ TEST(Advice, NamesTheListOfAMissingThing) {
 }
 
 TEST(Advice, FollowsOnlyDamageOnAServer) {
-    const auto advises = [](const char* command, const char* detail) {
-        return advice_after(command, ErrorCode::kCorrupt, detail).find("admin verify") != std::string::npos;
+    const auto advises = [](const char* command, const char* detail, ErrorReason reason = ErrorReason::kNone) {
+        return advice_after(command, ErrorCode::kCorrupt, detail, reason).find("admin verify") != std::string::npos;
     };
     EXPECT_TRUE(advises("standalone", "1.wal is damaged at offset 0"));
-    EXPECT_TRUE(advises("stream describe", "the record at /controller/x cannot be read"));
+    EXPECT_TRUE(advises("stream describe", "the record at /controller/x cannot be read", ErrorReason::kDamagedRecord));
     EXPECT_FALSE(advises("node", "1.wal is damaged. Move the journal aside and add --replace-node 1"));
     EXPECT_FALSE(advises("read", "no event begins here"));
 }
@@ -409,10 +411,10 @@ TEST(Advice, NamesTheUpgradeForANewerFormat) {
 }
 
 TEST(Advice, PointsToTheStatusIfANodeStandsInTheWay) {
-    EXPECT_EQ(advice_after("cluster move", ErrorCode::kInvalidArgument, "node 3 is leaving"),
+    EXPECT_EQ(advice_after("cluster move", ErrorCode::kInvalidArgument, "node 3 is leaving", ErrorReason::kNodeState),
               "\n'millrace cluster status' shows the nodes and their states.\n");
     EXPECT_EQ(advice_after("cluster move", ErrorCode::kInvalidArgument,
-                           "node 3 is drained; 'millrace cluster undrain 3' ends that"),
+                           "node 3 is drained; 'millrace cluster undrain 3' ends that", ErrorReason::kNodeState),
               "\n");
 }
 
