@@ -277,7 +277,7 @@ class ConsoleTest(InBrowser, ShellTest):
         worker = Program(self.path("worker"), [WORKER, self.running.controller, "65536"])
         self.addCleanup(worker.close)
         self.visit("console/#/groups/s/g")
-        browser.see(f"0 – 1\t{worker.process.pid}\t0 B")
+        browser.see(f"0 \N{EN DASH} 1\t{worker.process.pid}\t0 B")
         browser.click("s/states")
         browser.see("k" * 100)
         browser.click("s/g")
