@@ -544,13 +544,15 @@ class ClusterSheddingTest(ClusterCase):
                 file.seek(0)
                 json.dump(plan, file, indent=2)
                 file.truncate()
+            storage = os.path.join(directory, "storage")
+            # Without a grace, the cluster sheds bytes as soon as it runs.
+            unpacked = bytes_below(storage)
             self.addCleanup(self.script, "stop", directory)
             self.start(directory)
             kept = self.events_of("old/auto")
             # The promise allows 1 MiB for each container, which is more than the sample has.
             bound = 1.3 * sum(len(event) + 8 for event in kept) + 2**20
-            storage = os.path.join(directory, "storage")
-            self.assertGreater(bytes_below(storage), 2 * bound)
+            self.assertGreater(unpacked, 2 * bound)
             for scope in self.cli("scope", "list").decode().split():
                 for stream in self.cli("stream", "list", scope).decode().split():
                     if f"{scope}/{stream}" != "old/auto":
@@ -562,6 +564,7 @@ class ClusterSheddingTest(ClusterCase):
             self.start(directory)
             self.assertCountEqual(self.events_of("old/auto"), kept)
             self.assert_prints(expectations_of(archive)["commands"]["table list old/prices"], "table list old/prices")
+            self.script("stop", directory)
 
 
 if __name__ == "__main__":
