@@ -24,7 +24,7 @@ constexpr std::chrono::milliseconds kStepTime{10};
 // Reading the clock would cost as much as a cheap `key`.
 constexpr std::size_t kKeysBetweenLooks = 16;
 constexpr std::size_t kShownKeyBytes = 100;
-// What a cached key or an output takes beside its text.
+// A cached key or an output takes this much memory beside its text.
 constexpr std::size_t kCachedOverheadBytes = 160;
 constexpr std::size_t kReadAheadBytes = 16 * 1024 * 1024;
 

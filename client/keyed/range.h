@@ -17,7 +17,7 @@
 
 namespace millrace::client::keyed {
 
-// What the ranges of one worker share.
+// The ranges of one worker share these objects.
 struct Workplace {
     struct Writer {
         std::shared_ptr<TransactionalWriterCore> transactions;

@@ -56,14 +56,14 @@ public:
     // After the last commit. An heir makes up for a failure.
     Task<void> remove_slots();
 
-    // ---- What others have left ----
+    // ---- The slots of ended ranges ----
 
     // Completes the last commits of the record's ended ranges. It also removes the slots that fall to the `own` keys.
     Task<Result<void>> settle(const records::WorkersRecord& record, const std::vector<KeyRange>& own);
     // Lists the slots whose keys have the prefix, and that are `wanted`.
     Task<Result<std::vector<FoundSlot>>> list_slots(std::string_view prefix,
                                                     std::function<bool(std::string_view key)> wanted = {});
-    // Applies the batches that are committed, unless somebody else does.
+    // Applies the batches that are committed, unless another worker does.
     using IsCommitted = std::function<bool(const FoundSlot&, const StagedBatch&)>;
     Task<Result<void>> complete(const std::vector<FoundSlot>& slots, IsCommitted is_committed);
 

@@ -329,23 +329,23 @@ Task<Result<void>> Crew::survey(View& view) {
     view.meeting = meeting_;
     view.yields = make_plan(record, roster_).yields;
     view.is_at_end = true;
-    bool somebody_waits = false;
+    bool a_range_waits = false;
     std::optional<int> unready;  // it may have handled events that it has not committed
     for (int i = 0; i < record.ranges_size(); ++i) {
         const records::RangeRecord& range = record.ranges(i);
         const records::RangeReport* const report = roster_.report_of(range);
         view.is_at_end = view.is_at_end && report != nullptr && report->is_at_end();
         if (!roster_.is_present(range.worker())) continue;
-        somebody_waits = somebody_waits || report == nullptr || report->has_blocked_ms();
+        a_range_waits = a_range_waits || report == nullptr || report->has_blocked_ms();
         if (report == nullptr || report->met() != meeting_) unready = i;
     }
-    if (!somebody_waits && view.meeting == 0) co_return ok();
+    if (!a_range_waits && view.meeting == 0) co_return ok();
 
     MR_CO_TRY(view.places, co_await load_places(context_, view.workers));
     const auto is_missing = [](const proto::PlacesByStream& places) { return places.empty(); };
     const Error outdated{ErrorCode::kVersionMismatch, "the key ranges are changing; try again"};
     if (std::ranges::any_of(view.places, is_missing)) co_return outdated;
-    if (somebody_waits && record.ranges_size() > 1 &&
+    if (a_range_waits && record.ranges_size() > 1 &&
         std::ranges::any_of(record.inputs(), &records::WorkersInput::is_pruned)) {
         // A bookmark that was read early may hide a predecessor which its range has reached since.
         MR_CO_TRY(const RangePlaces again, co_await load_places(context_, view.workers));

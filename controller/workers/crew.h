@@ -37,11 +37,11 @@ public:
     MonotonicTime called_at() const { return called_at_; }
 
 private:
-    // What the last look has found. The replies rest on it.
+    // Replies are built from this result of the last look.
     struct View {
         store::StoredWorkers workers;
         std::string refusal{};
-        RangePlaces places{};  // empty unless somebody needs them
+        RangePlaces places{};  // empty unless a range waits, or a meeting runs
         proto::PlacesByStream open{};
         std::set<int> yields{};
         bool is_at_end = false;

@@ -63,8 +63,8 @@ std::optional<int> laggard_among(const RangePlaces& ranges, const proto::PlacesB
     return std::nullopt;
 }
 
-// Nobody has begun a segment that waits in the lowest position. So the successors of one that this range has passed are
-// all unread, and its heir can look them up.
+// No range has begun a segment that waits in the lowest position. So if this range has passed a segment, its successors
+// are all unread, and the heir can look them up.
 proto::PlacesByStream widened(const records::WorkersRecord& record, const records::RangeRecord& range,
                               proto::PlacesByStream own, const proto::PlacesByStream& lowest) {
     for (const records::WorkersInput& input : record.inputs()) {

@@ -13,7 +13,7 @@ namespace millrace::controller::workers {
 // For each range of a record, in its order.
 using RangePlaces = std::vector<proto::PlacesByStream>;
 
-// What all ranges have read. It names every segment that any of them names.
+// Returns the position that all ranges have reached. It names every segment that any of them names.
 proto::PlacesByStream lowest_of(const RangePlaces& ranges);
 
 // How far any range has read in each of those segments. One that a range has left behind has the highest offset.
