@@ -168,7 +168,10 @@ class StateTest(ShellTest):
         self.lines("group", "unmark", "s/g")
         self.assertEqual(self.lines("read", "s/t", "--group", "g"), ["a 3"])
         self.refused(self.cli(*reset, "clear"), 1, "millrace table delete")
+        self.lines("group", "reset", "s/g", "--to", "tail")
         self.lines("table", "delete", "s/states")
+        self.send(b"a 2")
+        self.reach(self.worker(), {b"a": 2})
 
 
 if __name__ == "__main__":
