@@ -112,21 +112,13 @@ void notify_observer(Log& log, Level level, const std::string& line) {
 
 }  // namespace
 
-Logger::Logger(std::initializer_list<Field> context) { append_fields(context_, context); }
-
-Logger Logger::with(std::initializer_list<Field> more) const {
-    Logger both = *this;
-    append_fields(both.context_, more);
-    return both;
-}
-
 Observer& thread_observer() {
     thread_local Observer observer;
     return observer;
 }
 
-void write(Site& site, const Logger* logger, std::initializer_list<Field> fields) {
-    std::string line = format(site.level, site.event, fields, logger != nullptr ? logger->context() : std::string{});
+void write(Site& site, std::initializer_list<Field> fields) {
+    std::string line = format(site.level, site.event, fields);
     // A simulated test fails on errors that it did not expect.
     if (site.level == Level::kError && simulation_hook != nullptr) simulation_hook->error_line(line);
     if (const Observer& own = thread_observer()) return own(site.level, line);

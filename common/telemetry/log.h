@@ -5,8 +5,6 @@
 // use debug.
 //
 //     MR_LOG_INFO("journal opened", {"directory", directory}, {"files", files});
-//     const log_line::Logger log_{{"container", id}, {"epoch", epoch}};  // bound to an object
-//     MR_LOG_WITH(log_, kWarn, "append refused", {"reason", error.detail()});
 //
 // Each call site is rate-limited (Site). A server writes in the background (log_writer.h), so a slow stderr blocks no
 // caller. The log redacts values whose keys mention passwords, tokens or secrets. Any thread.
@@ -44,19 +42,6 @@ struct Field {
     std::string value;
 };
 
-// Holds the fields that all log lines of one object share.
-class Logger {
-public:
-    Logger() = default;
-    Logger(std::initializer_list<Field> context);
-    // Returns a logger with this context plus `more`.
-    Logger with(std::initializer_list<Field> more) const;
-    const std::string& context() const { return context_; }  // " container=7 epoch=3"
-
-private:
-    std::string context_;
-};
-
 // A call site that logs. It writes at most kLinesMax lines per kPeriod (debug lines are unlimited) and counts the
 // rest. Its next line reports the count as lines_dropped=N. If no line follows, a separate line reports the count after
 // the period.
@@ -72,7 +57,7 @@ struct Site {
     bool listed = false;  // in the list of sites that have dropped lines
 };
 
-void write(Site& site, const Logger* logger, std::initializer_list<Field> fields);
+void write(Site& site, std::initializer_list<Field> fields);
 
 namespace detail {
 inline constinit std::atomic<Level> lowest_level{Level::kInfo};
@@ -89,16 +74,15 @@ void set_log_observer(Observer observer);
 
 }  // namespace millrace::log_line
 
-#define MR_LOG_AT(logger, level_, event_, ...)                                                                \
+#define MR_LOG_AT(level_, event_, ...)                                                                        \
     do {                                                                                                      \
         if (::millrace::log_line::enabled(::millrace::log_line::Level::level_)) {                             \
             static constinit ::millrace::log_line::Site mr_site{.level = ::millrace::log_line::Level::level_, \
                                                                 .event = event_};                             \
-            ::millrace::log_line::write(mr_site, logger, {__VA_ARGS__});                                      \
+            ::millrace::log_line::write(mr_site, {__VA_ARGS__});                                              \
         }                                                                                                     \
     } while (false)
-#define MR_LOG_WITH(logger, level_, event_, ...) MR_LOG_AT(&(logger), level_, event_, __VA_ARGS__)
-#define MR_LOG_DEBUG(event_, ...) MR_LOG_AT(nullptr, kDebug, event_, __VA_ARGS__)
-#define MR_LOG_INFO(event_, ...) MR_LOG_AT(nullptr, kInfo, event_, __VA_ARGS__)
-#define MR_LOG_WARN(event_, ...) MR_LOG_AT(nullptr, kWarn, event_, __VA_ARGS__)
-#define MR_LOG_ERROR(event_, ...) MR_LOG_AT(nullptr, kError, event_, __VA_ARGS__)
+#define MR_LOG_DEBUG(event_, ...) MR_LOG_AT(kDebug, event_, __VA_ARGS__)
+#define MR_LOG_INFO(event_, ...) MR_LOG_AT(kInfo, event_, __VA_ARGS__)
+#define MR_LOG_WARN(event_, ...) MR_LOG_AT(kWarn, event_, __VA_ARGS__)
+#define MR_LOG_ERROR(event_, ...) MR_LOG_AT(kError, event_, __VA_ARGS__)

@@ -102,11 +102,10 @@ void append_fields(std::string& line, std::initializer_list<Field> fields) {
     }
 }
 
-std::string format(Level level, std::string_view event, std::initializer_list<Field> fields, std::string_view context) {
+std::string format(Level level, std::string_view event, std::initializer_list<Field> fields) {
     std::string line{to_string(level)};
     line += ' ';
     line += event;
-    line += context;
     append_fields(line, fields);
     if (level >= Level::kWarn) {
         const auto helped = std::ranges::find_if(fields, [](const Field& one) { return !help_for(one.value).empty(); });

@@ -18,8 +18,7 @@ inline constexpr std::size_t kLineBytesMax = 16 * 1024;
 
 // Formats "<level> <event> <key>=<value> ...". Quotes a value, with C escapes, if it is empty or contains spaces,
 // quotes, an equals sign, a backslash or control characters. This keeps each line on one line and parseable.
-std::string format(Level level, std::string_view event, std::initializer_list<Field> fields,
-                   std::string_view context = {});
+std::string format(Level level, std::string_view event, std::initializer_list<Field> fields);
 // " <key>=<value> ..."
 void append_fields(std::string& line, std::initializer_list<Field> fields);
 // Whether the key, such as "password" or "delegation_token", marks a secret. The log prints its value as ***.

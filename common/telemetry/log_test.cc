@@ -117,20 +117,17 @@ TEST(LogLine, IsBounded) {
     EXPECT_TRUE(many.ends_with("..."));
 }
 
-TEST(LogLine, BoundContextStandsBeforeItsFields) {
-    const log_line::Logger container{{"container", 7}, {"epoch", 3}};
-    const log_line::Logger segment = container.with({{"segment", "a b"}});
+TEST(LogLine, AnObserverSeesEachLineUntilItIsRemoved) {
     std::vector<std::string> seen;
     log_line::set_log_observer([&seen](Level, std::string_view line) { seen.emplace_back(line); });
     testing::internal::CaptureStderr();
-    MR_LOG_WITH(container, kInfo, "recovered", {"lsn", 9});
-    MR_LOG_WITH(segment, kWarn, "sealed");
+    MR_LOG_INFO("recovered", {"lsn", 9});
+    MR_LOG_WARN("sealed");
     log_line::set_log_observer({});
     MR_LOG_INFO("not observed");
     const std::string out = testing::internal::GetCapturedStderr();
-    EXPECT_EQ(seen, (std::vector<std::string>{"info recovered container=7 epoch=3 lsn=9",
-                                              "warn sealed container=7 epoch=3 segment=\"a b\""}));
-    EXPECT_NE(out.find("info recovered container=7 epoch=3 lsn=9\n"), std::string::npos);
+    EXPECT_EQ(seen, (std::vector<std::string>{"info recovered lsn=9", "warn sealed"}));
+    EXPECT_NE(out.find("info recovered lsn=9\n"), std::string::npos);
 }
 
 // --- the queue
