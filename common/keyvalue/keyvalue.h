@@ -123,14 +123,10 @@ struct Statistics {
     std::uint64_t unflushed_bytes = 0;  // in write buffers; on disk only in the log
     std::uint64_t file_bytes = 0;       // the total size of the immutable files
     std::uint64_t files = 0;
-    std::uint64_t keys_about = 0;        // the estimated number of keys
-    std::uint64_t index_bytes = 0;       // per-file index memory, outside the shared cache
-    std::uint64_t compaction_bytes = 0;  // the estimated bytes that compaction still has to rewrite
-    std::uint64_t batches = 0;           // the number of batches written
-    std::uint64_t groups = 0;            // groups of batches written together
-    std::uint64_t slowed_writes = 0;     // writes that waited for background work
-    std::uint64_t stuck_writes = 0;      // counts each full minute that a write waited
-    bool direct_io = false;              // direct I/O was requested and is supported
+    std::uint64_t batches = 0;        // the number of batches written
+    std::uint64_t groups = 0;         // groups of batches written together
+    std::uint64_t slowed_writes = 0;  // writes that waited for background work
+    std::uint64_t stuck_writes = 0;   // counts each full minute that a write waited
 };
 
 class Store : public Reader {
@@ -213,9 +209,6 @@ struct EngineOptions {
     std::size_t cache_bytes = 64 * 1024 * 1024;
     // The limit for all write buffers together. Close to it, a write flushes the largest buffer.
     std::size_t write_buffers_bytes = 64 * 1024 * 1024;
-    int background_threads = 2;
-    // The rate limit for the background writes of all stores. 0: no limit.
-    std::uint64_t background_bytes_per_second = 0;
 };
 
 class Engine {

@@ -294,21 +294,12 @@ Task<Result<void>> Core::verify() {
 
 Task<Result<Statistics>> Core::statistics() {
     Result<Statistics> statistics = co_await on_pool([](DbHandle& handle) -> Result<Statistics> {
-        const auto number = [&handle](const std::string& property) {
-            std::uint64_t value = 0;
-            handle.db->GetIntProperty(property, &value);
-            return value;
-        };
         Statistics numbers;
-        numbers.unflushed_bytes = number(rocksdb::DB::Properties::kCurSizeAllMemTables);
-        numbers.keys_about = number(rocksdb::DB::Properties::kEstimateNumKeys);
-        numbers.index_bytes = number(rocksdb::DB::Properties::kEstimateTableReadersMem);
-        numbers.compaction_bytes = number(rocksdb::DB::Properties::kEstimatePendingCompactionBytes);
+        handle.db->GetIntProperty(rocksdb::DB::Properties::kCurSizeAllMemTables, &numbers.unflushed_bytes);
         std::vector<rocksdb::LiveFileMetaData> files;
         handle.db->GetLiveFilesMetaData(&files);
         numbers.files = files.size();
         for (const rocksdb::LiveFileMetaData& file : files) numbers.file_bytes += file.size;
-        numbers.direct_io = handle.direct_io;
         return numbers;
     });
     if (statistics) {

@@ -49,7 +49,6 @@ private:
 struct DbHandle {
     std::shared_ptr<const SharedParts> shared;
     StoreOptions options;
-    bool direct_io = false;
     // Declared before the database, so that the directory's lock is released last.
     std::unique_ptr<Directory> directory;
     std::unique_ptr<SpaceGuard> space;  // must also outlive the database

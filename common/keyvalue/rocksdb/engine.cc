@@ -170,8 +170,8 @@ Result<std::shared_ptr<DbHandle>> DbHandle::open(std::shared_ptr<const SharedPar
     if (!untouched) MR_TRY_VOID(handle->directory->remove_restoring());
     const std::string db_path = handle->directory->db_path();
     MR_TRY_VOID(check_logs(*files, db_path));
-    handle->direct_io = options.direct_io && !options.read_only && handle->directory->grants_direct_io();
-    rocksdb::Options db_options = options_of_store(*handle->shared, options, handle->direct_io);
+    const bool direct_io = options.direct_io && !options.read_only && handle->directory->grants_direct_io();
+    rocksdb::Options db_options = options_of_store(*handle->shared, options, direct_io);
     handle->space = std::make_unique<SpaceGuard>(files, options);
     handle->space->prepare(db_options);
     handle->listener = std::make_shared<FailureListener>();

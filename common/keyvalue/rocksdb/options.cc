@@ -29,15 +29,11 @@ rocksdb::CompressionType best_compression() {
 }  // namespace
 
 SharedParts::SharedParts(const EngineOptions& options, rocksdb::Env* environment)
-    : engine_options{options},
-      env{environment},
+    : env{environment},
       // Two shards only: a filter that is larger than its shard would be read from disk for every lookup.
       cache{rocksdb::NewLRUCache(options.cache_bytes, 1)},
       // The shared limit stalls no writer; it only causes flushes.
-      write_buffers{std::make_shared<rocksdb::WriteBufferManager>(options.write_buffers_bytes)},
-      rate_limiter{options.background_bytes_per_second == 0 ? nullptr
-                                                            : rocksdb::NewGenericRateLimiter(static_cast<std::int64_t>(
-                                                                  options.background_bytes_per_second))} {}
+      write_buffers{std::make_shared<rocksdb::WriteBufferManager>(options.write_buffers_bytes)} {}
 
 void BufferUsers::add(rocksdb::DB& db) {
     const MutexLock lock{mutex_};
@@ -95,8 +91,7 @@ rocksdb::Options options_of_store(const SharedParts& shared, const StoreOptions&
     options.table_factory.reset(rocksdb::NewBlockBasedTableFactory(table));
 
     // Background jobs.
-    options.max_background_jobs = std::max(2, shared.engine_options.background_threads);
-    options.rate_limiter = shared.rate_limiter;
+    options.max_background_jobs = 2;
     options.use_direct_io_for_flush_and_compaction = direct_io;
     options.bytes_per_sync = 1024 * 1024;
     options.wal_bytes_per_sync = 1024 * 1024;

@@ -7,7 +7,6 @@
 #include <rocksdb/db.h>
 #include <rocksdb/env.h>
 #include <rocksdb/options.h>
-#include <rocksdb/rate_limiter.h>
 #include <rocksdb/write_buffer_manager.h>
 
 #include <memory>
@@ -36,12 +35,10 @@ private:
 struct SharedParts {
     SharedParts(const EngineOptions& options, rocksdb::Env* environment);
 
-    const EngineOptions engine_options;
     rocksdb::Env* const env;  // never destroyed
     const std::shared_ptr<rocksdb::Cache> cache;
     const std::shared_ptr<rocksdb::WriteBufferManager> write_buffers;
-    const std::shared_ptr<rocksdb::RateLimiter> rate_limiter;  // may be null
-    mutable BufferUsers buffer_users;                          // only stores without a log
+    mutable BufferUsers buffer_users;  // only stores without a log
 };
 
 rocksdb::Options options_of_store(const SharedParts& shared, const StoreOptions& store, bool direct_io);

@@ -145,7 +145,6 @@ public:
         for (const WriteBatch& batch : unflushed_) numbers.unflushed_bytes += batch.bytes();
         for (const FakeLayer& layer : manifest_.layers) numbers.file_bytes += layer.size;
         numbers.files = manifest_.layers.size();
-        numbers.keys_about = rows_->size();
         numbers.batches = queue_.batches();
         numbers.groups = queue_.groups();
         return numbers;
