@@ -83,6 +83,16 @@ public:
     virtual Task<Result<void>> rename(std::string from, std::string to) = 0;
     virtual Task<Result<void>> remove(std::string path) = 0;
     virtual Task<Result<void>> sync_directory(std::string path) = 0;
+    // Writes `path` + `suffix` and renames it, so a crash leaves the old or the new file. REQUIRES: `path` has a '/'.
+    Task<Result<void>> replace_file(std::string path, std::string suffix, ByteBuffer contents) {
+        const std::string unfinished = path + suffix;
+        MR_CO_TRY(auto file, co_await open(unfinished, {.mode = OpenMode::kCreate}));
+        MR_CO_TRY_VOID(co_await file->truncate(0));
+        MR_CO_TRY_VOID(co_await file->write_and_sync(0, contents.view()));
+        file.reset();
+        MR_CO_TRY_VOID(co_await rename(unfinished, path));
+        co_return co_await sync_directory(path.substr(0, path.rfind('/')));
+    }
     // Returns the free and total space of the file system that holds `path`.
     virtual Task<Result<DiskSpace>> space(std::string path) = 0;
     Task<Result<std::uint64_t>> free_bytes(std::string path) {

@@ -34,17 +34,6 @@ Task<Result<ByteBuffer>> read_whole(Disk& disk, std::string path) {
     co_return bytes;
 }
 
-Task<Result<void>> replace_file(Disk& disk, std::string directory, std::string name, ByteBuffer contents) {
-    const std::string path = directory + "/" + name;
-    const std::string temporary = path + ".new";
-    MR_CO_TRY(auto file, co_await disk.open(temporary, {OpenMode::kCreate, false}));
-    MR_CO_TRY_VOID(co_await file->truncate(0));
-    MR_CO_TRY_VOID(co_await file->write_and_sync(0, contents.view()));
-    file.reset();
-    MR_CO_TRY_VOID(co_await disk.rename(temporary, path));
-    co_return co_await disk.sync_directory(directory);
-}
-
 ByteBuffer encode_as(std::uint32_t version, const StoreFormat& format) {
     ByteBuffer bytes;
     LittleEndianWriter out{bytes};
@@ -138,7 +127,7 @@ Task<Result<StoreFormat>> read_store_format(Runtime runtime, std::string directo
 }
 
 Task<Result<void>> write_store_format(Runtime runtime, std::string directory, StoreFormat format) {
-    return replace_file(runtime.disk, std::move(directory), kFormatName, encode_store_format(format));
+    return runtime.disk.replace_file(std::move(directory) + "/" + kFormatName, ".new", encode_store_format(format));
 }
 
 Task<Result<std::optional<MovedStore>>> read_store_moved(Runtime runtime, std::string directory) {
@@ -148,10 +137,10 @@ Task<Result<std::optional<MovedStore>>> read_store_moved(Runtime runtime, std::s
 
 Task<Result<void>> mark_store_moved(Runtime runtime, std::string directory, MovedStore moved) {
     MR_CO_TRY(const StoreFormat format, co_await read_store_format(runtime, directory));
-    MR_CO_TRY_VOID(co_await replace_file(runtime.disk, directory, std::string{kFormatName} + ".before-import",
-                                         encode_store_format(format)));
-    co_return co_await replace_file(runtime.disk, directory, kFormatName,
-                                    encode_as(kFormatMoved, {format.containers, moved.storage, moved.cluster}));
+    const std::string path = directory + "/" + kFormatName;
+    MR_CO_TRY_VOID(co_await runtime.disk.replace_file(path + ".before-import", ".new", encode_store_format(format)));
+    co_return co_await runtime.disk.replace_file(
+        path, ".new", encode_as(kFormatMoved, {format.containers, moved.storage, moved.cluster}));
 }
 
 Task<Result<OpenedStore>> open_store(Runtime runtime, std::string directory, std::string storage_root,

@@ -29,15 +29,8 @@ Task<Result<StorageId>> read_mark(Disk& disk, std::string root) {
     co_return id;
 }
 
-Task<Result<void>> write_mark(Disk& disk, std::string root, StorageId id) {
-    const std::string unfinished = mark_path(root) + ".tmp";
-    MR_CO_TRY(auto file, co_await disk.open(unfinished, {.mode = OpenMode::kCreate}));
-    MR_CO_TRY_VOID(co_await file->truncate(0));
-    const ByteBuffer mark = encode_storage_mark(id);
-    MR_CO_TRY_VOID(co_await file->write_and_sync(0, mark.view()));
-    file.reset();
-    MR_CO_TRY_VOID(co_await disk.rename(unfinished, mark_path(root)));
-    co_return co_await disk.sync_directory(root);
+Task<Result<void>> write_mark(Disk& disk, const std::string& root, const StorageId& id) {
+    return disk.replace_file(mark_path(root), ".tmp", encode_storage_mark(id));
 }
 
 }  // namespace

@@ -7,7 +7,7 @@ namespace {
 
 class HistoryFile final : public HistoryKeeper {
 public:
-    HistoryFile(Disk& disk, std::string directory) : disk_{disk}, directory_{std::move(directory)} {}
+    HistoryFile(Disk& disk, std::string directory) : disk_{disk}, path_{std::move(directory) + "/storage-history"} {}
 
     bool is_shared() const override { return false; }
 
@@ -27,14 +27,7 @@ public:
     }
 
     Task<Result<std::int64_t>> write(StoredHistory stored) override {
-        const ByteBuffer bytes = encode_history_record(stored.record);
-        {
-            MR_CO_TRY(const auto file, co_await disk_.open(path_ + ".new", {.mode = OpenMode::kCreate}));
-            MR_CO_TRY_VOID(co_await file->truncate(0));
-            MR_CO_TRY_VOID(co_await file->write_and_sync(0, bytes.view()));
-        }
-        MR_CO_TRY_VOID(co_await disk_.rename(path_ + ".new", path_));
-        MR_CO_TRY_VOID(co_await disk_.sync_directory(directory_));
+        MR_CO_TRY_VOID(co_await disk_.replace_file(path_, ".new", encode_history_record(stored.record)));
         co_return std::int64_t{0};
     }
 
@@ -43,8 +36,7 @@ private:
     static constexpr std::size_t kBytesMax = 32 * 1024;
 
     Disk& disk_;
-    const std::string directory_;
-    const std::string path_ = directory_ + "/storage-history";
+    const std::string path_;
 };
 
 }  // namespace
