@@ -20,15 +20,6 @@ inline constexpr bool kHasBounds =
 
 Error should_be(std::string_view what) { return {ErrorCode::kInvalidArgument, "it should be " + std::string{what}}; }
 
-std::string joined(const std::vector<std::string>& words, std::string_view separator) {
-    std::string text;
-    for (const std::string& word : words) {
-        if (!text.empty()) text += separator;
-        text += word;
-    }
-    return text;
-}
-
 bool has_control_characters(std::string_view text) {
     return std::ranges::any_of(text, [](char c) { return static_cast<unsigned char>(c) < 0x20 || c == 0x7f; });
 }
@@ -69,7 +60,7 @@ Result<std::string> read(std::string_view text, const SettingRules<std::string>&
 
 Result<Choice> read(std::string_view text, const SettingRules<Choice>& rules) {
     const auto word = std::ranges::find(rules.words, lower_case(text), lower_case);
-    if (word == rules.words.end()) return should_be("one of " + joined(rules.words, ", "));
+    if (word == rules.words.end()) return should_be("one of " + join(rules.words, ", "));
     return Choice{*word};
 }
 
@@ -158,7 +149,7 @@ std::string Setting<T>::placeholder() const {
     }
     if constexpr (std::is_same_v<T, std::uint64_t>) return "N";
     if constexpr (std::is_same_v<T, bool>) return "true|false";
-    if constexpr (std::is_same_v<T, Choice>) return joined(rules_.words, "|");
+    if constexpr (std::is_same_v<T, Choice>) return join(rules_.words, "|");
     if constexpr (std::is_same_v<T, Endpoint>) return "HOST:PORT";
     if constexpr (std::is_same_v<T, Path>) return "PATH";
     return "TEXT";
@@ -180,7 +171,7 @@ std::string Setting<T>::type() const {
 template <class T>
 std::string Setting<T>::allowed() const {
     if constexpr (kHasBounds<T>) return bounds_text(rules_);
-    if constexpr (std::is_same_v<T, Choice>) return joined(rules_.words, ", ");
+    if constexpr (std::is_same_v<T, Choice>) return join(rules_.words, ", ");
     return {};
 }
 

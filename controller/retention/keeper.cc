@@ -38,11 +38,6 @@ std::vector<CutMark> marks_of(const AgeClock& clock, const std::vector<Retention
     return marks;
 }
 
-bool same_place(const records::StreamCutRecord& a, const records::StreamCutRecord& b) {
-    return std::equal(a.segments().begin(), a.segments().end(), b.segments().begin(), b.segments().end()) &&
-           std::equal(a.offsets().begin(), a.offsets().end(), b.offsets().begin(), b.offsets().end());
-}
-
 // An end takes half as much room as a segment.
 std::size_t weight_of(const RetentionCutRecord& cut) {
     return static_cast<std::size_t>(cut.cut().segments_size()) + static_cast<std::size_t>(cut.ends_size() + 1) / 2;
@@ -169,7 +164,7 @@ Task<Result<Keeper::Visit>> Keeper::keep_stream(StreamName name, store::StoredRe
         end = {.time_ms = age_clock_.now_ms(), .bytes = tail.bytes};
         // An idle stream keeps its newest cut, whose time shows how long it has been idle.
         tail_cut = tail.cut;
-        if ((!newest || !same_place(newest->cut(), tail.cut)) && stream::worth_a_cut(policy, newest_mark, end)) {
+        if ((!newest || !store::same_cut(newest->cut(), tail.cut)) && stream::worth_a_cut(policy, newest_mark, end)) {
             RetentionCutRecord& cut = cuts.emplace_back();
             age_clock_.stamp(cut);
             cut.set_bytes(end.bytes);
@@ -302,7 +297,7 @@ Task<Result<void>> Keeper::begin_truncation(StreamName name, store::SharedStream
     };
     if (!store::has_retention(record) || bounds_of(record) != bounds_of(seen->record)) co_return ok();
     if (record.state() != StreamRecord::ACTIVE || record.intent_case() != StreamRecord::INTENT_NOT_SET) co_return ok();
-    if (same_place(record.head(), cut)) co_return ok();
+    if (store::same_cut(record.head(), cut)) co_return ok();
     const auto shared = std::make_shared<const store::StoredStream>(*stream);
     MR_CO_TRY(const stream::Cut head, co_await store::accepted_cut(store_, name, shared, record.head()));
     MR_CO_TRY(const stream::Cut wanted, co_await store::accepted_cut(store_, name, shared, cut));

@@ -95,7 +95,7 @@ Task<Result<pb::UpdateStreamStatus>> Service::truncate_at(StreamName name, Once 
         const StreamRecord& record = stream->record;
         if (record.state() == StreamRecord::SEALED) co_return answer(pb::UpdateStreamStatus::STREAM_SEALED);
         MR_CO_TRY_VOID(store::check_truncatable(record));
-        const bool same = same_cut(record.head(), wanted);
+        const bool same = store::same_cut(record.head(), wanted);
         // Refuse only if a client requested the running truncation. Wait for an automatic one, as for any other change.
         // A topic's head may differ from the cut that was asked for, so its running truncation may be this one.
         if (record.has_truncate() && !record.truncate().by_policy() && !same && !record.has_topic()) {

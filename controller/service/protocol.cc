@@ -56,11 +56,6 @@ records::StreamCutRecord to_cut(const google::protobuf::Map<std::int64_t, std::i
     return record;
 }
 
-bool same_cut(const records::StreamCutRecord& a, const records::StreamCutRecord& b) {
-    return std::equal(a.segments().begin(), a.segments().end(), b.segments().begin(), b.segments().end()) &&
-           std::equal(a.offsets().begin(), a.offsets().end(), b.offsets().begin(), b.offsets().end());
-}
-
 std::size_t max_segments(const StreamName& name) {
     // The largest reply lists successors with their predecessors. Two epochs have fewer overlapping pairs than segments
     // in total, so a successor averages fewer than two predecessors. Counting three allows for longer length fields.

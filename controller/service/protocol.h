@@ -20,8 +20,6 @@ pb::SegmentRange to_range(const StreamName& name, const stream::Segment& segment
 
 // Sorts the cut by segment, without validating it.
 records::StreamCutRecord to_cut(const google::protobuf::Map<std::int64_t, std::int64_t>& cut);
-// Whether both cuts have the same segments and offsets.
-bool same_cut(const records::StreamCutRecord& a, const records::StreamCutRecord& b);
 
 // The maximum number of segments for a stream of this name, chosen so that any list of them fits into one reply.
 std::size_t max_segments(const StreamName& name);

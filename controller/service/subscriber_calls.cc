@@ -90,7 +90,7 @@ Task<Result<pb::UpdateSubscriberStatus>> Service::update_subscriber_stream_cut(p
                 *now.add_readers() = reader;
                 continue;
             }
-            if (same_cut(reader.cut(), read.cut())) co_return answer(Status::SUCCESS);
+            if (store::same_cut(reader.cut(), read.cut())) co_return answer(Status::SUCCESS);
             MR_CO_TRY(const stream::Cut before, co_await store::accepted_cut(store_, name, shared, reader.cut()));
             if (!cut->at_or_after(before)) co_return refused("the group has already reported a later position");
         }

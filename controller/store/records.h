@@ -3,6 +3,7 @@
 // Converts between stored records and the values of controller/stream. Pure; any thread.
 #pragma once
 
+#include <algorithm>
 #include <optional>
 #include <vector>
 
@@ -55,6 +56,10 @@ bool has_retention(const records::StreamRecord& record);
 
 // Whether the group belongs in the subscriber list, so that retention keeps its unread events.
 bool is_subscriber(const records::ReaderGroupRecord& group);
+
+inline bool same_cut(const records::StreamCutRecord& a, const records::StreamCutRecord& b) {
+    return std::ranges::equal(a.segments(), b.segments()) && std::ranges::equal(a.offsets(), b.offsets());
+}
 
 // Records the intent to move the head to `cut`. REQUIRES: the record has no intent.
 void begin_truncation(records::StreamRecord& record, records::StreamCutRecord cut);
