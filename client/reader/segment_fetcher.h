@@ -40,7 +40,6 @@ public:
     Task<Result<void>> back_off(Retry& retry, Error error, std::string doing);
     // Any thread.
     std::uint64_t retries() const { return retries_; }
-    bool stopping() const { return stopping_; }
     // Ends all calls with kClosed.
     Task<void> stop();
 

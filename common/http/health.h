@@ -21,7 +21,6 @@ std::string_view to_string(HealthState state);
 class Health {
 public:
     // These set the state of the whole process. They never clear a failure.
-    void starting() { advance(HealthState::kStarting); }
     void serving() { advance(HealthState::kServing); }
     void stopping() { advance(HealthState::kStopping); }
 

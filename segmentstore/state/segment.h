@@ -89,8 +89,6 @@ struct Segment {
     std::int64_t visible_length() const { return topic ? event_length() : committed.length; }
 
     std::int64_t live_bytes() const { return committed.length - committed.start_offset; }
-    // The live bytes that long-term storage has.
-    std::int64_t tiered_bytes() const { return std::max<std::int64_t>(tiered.end() - committed.start_offset, 0); }
 
     // Records where the next bytes lie in the log. Bytes that were truncated before they were tiered leave a gap.
     void locate(const Extent& place) {

@@ -29,8 +29,6 @@
 
 namespace millrace::tiering {
 
-class DataObjectWriter;
-
 class Compactor {
 public:
     struct Parts {

@@ -11,10 +11,6 @@
 #include "common/base/recent.h"
 #include "server/events/numbered_request.h"
 
-namespace millrace::client {
-class WriterCore;
-}
-
 namespace millrace::server::events {
 
 class Appender {

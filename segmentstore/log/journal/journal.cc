@@ -419,7 +419,6 @@ Task<Result<void>> JournalImpl::write_batch(ByteView batch, bool sync) {
         active_.end += batch.size();
         active_.last_batch = next_batch_++;
         ++stats_.batches;
-        stats_.bytes_written += batch.size();
         metrics_.batches.add();
         metrics_.written_bytes.add(batch.size());
     }

@@ -119,8 +119,7 @@ public:
     struct Stats {
         std::uint64_t batches = 0;
         std::uint64_t entries = 0;
-        std::uint64_t entry_bytes = 0;    // counts entry bodies only
-        std::uint64_t bytes_written = 0;  // headers and padding included
+        std::uint64_t entry_bytes = 0;  // counts entry bodies only
         std::uint64_t files = 0;
         std::uint64_t retirements = 0;  // the kRetired records made durable
         std::uint64_t recycled = 0;     // files that were used again

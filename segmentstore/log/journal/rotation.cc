@@ -125,7 +125,6 @@ Task<Result<void>> JournalImpl::begin_file(FilePool::NewFile file, std::vector<S
     next.last_batch = next_batch_++;
     synced_through_ = next.last_batch;
     witness_due_ = true;
-    stats_.bytes_written += bytes.size();
     ++stats_.batches;
     sealed_ = std::move(older);
     all_files_live_ = false;
