@@ -63,6 +63,11 @@ public:
     // For a shutdown: calls that still wait for another machine after `grace` fail with kClosed, and so do later ones.
     virtual void give_up_after(std::chrono::nanoseconds /*grace*/) {}
 
+    // Like create(), but finish() atomically takes the place of an object with this name. Only for copies of objects.
+    virtual Task<Result<std::unique_ptr<ObjectWriter>>> replace(ObjectName name) { return create(name); }
+    // Removes what killed writers have left of objects and documents. Writers that still run may then fail.
+    virtual Task<Result<void>> remove_unfinished() { co_return ok(); }
+
     // The document is complete and durable, or absent. Do not rely on this call as a lock: in a directory, and on an
     // S3 server without conditional writes, two simultaneous calls may both succeed, and one document remains.
     // Errors: kAlreadyExists, kTooLarge, kNoSpace.

@@ -102,8 +102,8 @@ Task<Result<void>> FileObjectWriter::publish() {
     const std::string path = storage_.path_of(name_);
     // Names are never reused. This check catches a bug or a copied directory, but not a concurrent writer.
     const auto taken = co_await storage_.runtime_.remote_disk.open(path, OpenOptions{});
-    if (taken) co_return Error{ErrorCode::kAlreadyExists, path + " exists already"};
-    if (!taken.error().is(ErrorCode::kNotFound)) co_return taken.error();
+    if (taken && !replaces_) co_return Error{ErrorCode::kAlreadyExists, path + " exists already"};
+    if (!taken && !taken.error().is(ErrorCode::kNotFound)) co_return taken.error();
     Result<void> renamed = co_await storage_.runtime_.remote_disk.rename(unfinished(path), path);
     // On a network file system, the rename may have succeeded although its reply was lost.
     if (!renamed) co_return std::move(renamed).error().with_unknown_fate();

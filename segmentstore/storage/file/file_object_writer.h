@@ -15,8 +15,8 @@ namespace millrace::storage {
 
 class FileObjectWriter final : public ObjectWriter {
 public:
-    FileObjectWriter(FileStorage& storage, ObjectName name, Claim claim, std::unique_ptr<File> file)
-        : storage_{storage}, name_{name}, claim_{claim}, file_{std::move(file)} {}
+    FileObjectWriter(FileStorage& storage, ObjectName name, Claim claim, std::unique_ptr<File> file, bool replaces)
+        : storage_{storage}, name_{name}, claim_{claim}, replaces_{replaces}, file_{std::move(file)} {}
 
     static std::string unfinished(const std::string& path) { return path + ".tmp"; }
 
@@ -41,6 +41,7 @@ private:
     FileStorage& storage_;
     const ObjectName name_;
     const Claim claim_;
+    const bool replaces_;
     std::unique_ptr<File> file_;
     std::deque<Bytes> waiting_;  // appended, but not written yet
     std::size_t waiting_bytes_ = 0;

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "common/base/text.h"
 #include "common/runtime/fresh_directory.h"
 #include "segmentstore/storage/file/file_object_writer.h"
 
@@ -162,6 +163,14 @@ std::string FileStorage::directory_of(ObjectName name) const {
 }
 
 Task<Result<std::unique_ptr<ObjectWriter>>> FileStorage::create(ObjectName name, Claim claim) {
+    return begin_object(name, claim, false);
+}
+
+Task<Result<std::unique_ptr<ObjectWriter>>> FileStorage::replace(ObjectName name) {
+    return begin_object(name, Claim::kOrdinary, true);
+}
+
+Task<Result<std::unique_ptr<ObjectWriter>>> FileStorage::begin_object(ObjectName name, Claim claim, bool replaces) {
     const std::string directory = directory_of(name);
     // Check the mark first: if the mount is missing, creating directories would hide that.
     MR_CO_TRY_VOID(co_await check_mark());
@@ -177,8 +186,8 @@ Task<Result<std::unique_ptr<ObjectWriter>>> FileStorage::create(ObjectName name,
     const std::string path = path_of(name);
     if (spoilt_.contains(name)) co_return Error{ErrorCode::kAlreadyExists, path + " has an unfinished file"};
     const auto taken = co_await runtime_.remote_disk.open(path, OpenOptions{});
-    if (taken) co_return Error{ErrorCode::kAlreadyExists, path + " exists already"};
-    if (!taken.error().is(ErrorCode::kNotFound)) co_return taken.error();
+    if (taken && !replaces) co_return Error{ErrorCode::kAlreadyExists, path + " exists already"};
+    if (!taken && !taken.error().is(ErrorCode::kNotFound)) co_return taken.error();
     const OpenOptions anew{.mode = OpenMode::kCreate, .direct = true};
     auto file = co_await runtime_.remote_disk.open(FileObjectWriter::unfinished(path), anew);
     while (!file) {
@@ -194,7 +203,27 @@ Task<Result<std::unique_ptr<ObjectWriter>>> FileStorage::create(ObjectName name,
         spoilt_.insert(name);
         co_return std::move(emptied).error();
     }
-    co_return std::make_unique<FileObjectWriter>(*this, name, claim, std::move(*file));
+    co_return std::make_unique<FileObjectWriter>(*this, name, claim, std::move(*file), replaces);
+}
+
+// Unfinished files lie in <container>/<epoch> and in meta/<folder>.
+Task<Result<void>> FileStorage::remove_unfinished() {
+    MR_CO_TRY_VOID(co_await check_mark());
+    Disk& disk = runtime_.remote_disk;
+    MR_CO_TRY(const std::vector<std::string> tops, co_await disk.list(root_));
+    for (const std::string& top : tops) {
+        if (top != "meta" && (top.size() != 8 || !parse_hex_digits(top))) continue;
+        MR_CO_TRY(const std::vector<std::string> folders, co_await disk.list(root_ + "/" + top));
+        for (const std::string& folder : folders) {
+            if (!check_document_name(folder)) continue;  // not ours, such as a file manager's .DS_Store
+            const std::string directory = root_ + "/" + top + "/" + folder;
+            MR_CO_TRY(std::vector<std::string> names, co_await disk.list(directory));
+            std::erase_if(names, [](const std::string& name) { return !name.ends_with(".tmp"); });
+            for (const std::string& name : names) MR_CO_TRY_VOID(co_await disk.remove(directory + "/" + name));
+            if (!names.empty()) MR_CO_TRY_VOID(co_await disk.sync_directory(directory));
+        }
+    }
+    co_return ok();
 }
 
 Task<Result<std::unique_ptr<File>>> FileStorage::open_object(ObjectName name) {

@@ -51,6 +51,8 @@ public:
     Task<Result<void>> remove_document(std::string name) override;
 
     Task<Result<std::unique_ptr<ObjectWriter>>> create(ObjectName name, Claim claim = Claim::kOrdinary) override;
+    Task<Result<std::unique_ptr<ObjectWriter>>> replace(ObjectName name) override;
+    Task<Result<void>> remove_unfinished() override;
     Task<Result<Bytes>> read(ObjectName name, std::uint64_t offset, std::size_t length) override;
     Task<Result<std::uint64_t>> size(ObjectName name) override;
     Task<Result<void>> remove(ObjectName name) override;
@@ -68,6 +70,7 @@ private:
 
     // Distinguishes an error of the object's file from the loss of the whole directory.
     Task<Error> explain(Error error);
+    Task<Result<std::unique_ptr<ObjectWriter>>> begin_object(ObjectName name, Claim claim, bool replaces);
     Task<Result<std::unique_ptr<File>>> open_object(ObjectName name);
     Task<void> fill_reserve();
     // Call this before an object writes `bytes` more. kNoSpace.

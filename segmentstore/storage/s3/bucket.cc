@@ -6,6 +6,7 @@
 #include "common/base/text.h"
 #include "common/base/transient.h"
 #include "common/telemetry/log.h"
+#include "segmentstore/storage/object_name.h"
 #include "segmentstore/storage/s3/xml.h"
 
 namespace millrace::storage::s3 {
@@ -123,9 +124,9 @@ std::string Bucket::new_writer() { return std::to_string(client_->random()) + "-
 
 // Sends the request that makes an object visible. If its reply is lost, the retry meets our own object. The random
 // `writer` in the object's metadata tells that case from a name that somebody else has taken.
-Result<void> Bucket::publish(Request request, const std::string& writer) {
+Result<void> Bucket::publish(Request request, const std::string& writer, bool replaces) {
     const std::string name = *request.name;
-    if (!refuses_conditions_) request.headers["if-none-match"] = "*";
+    if (!refuses_conditions_ && !replaces) request.headers["if-none-match"] = "*";
     Result<web::HttpReply> reply = client_->send(request);
     if (!reply && reply.error().is(ErrorCode::kUnsupported) && request.headers.erase("if-none-match") > 0) {
         reply = client_->send(request);
@@ -195,7 +196,7 @@ Result<std::string> Bucket::put_part(const Upload& upload, std::size_t number, B
     return reply.header("etag");
 }
 
-Result<void> Bucket::complete(const Upload& upload, const std::vector<std::string>& etags) {
+Result<void> Bucket::complete(const Upload& upload, const std::vector<std::string>& etags, bool replaces) {
     std::string parts = "<CompleteMultipartUpload xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\">";
     for (std::size_t index = 0; index < etags.size(); ++index) {
         parts += "<Part><PartNumber>" + std::to_string(index + 1) + "</PartNumber><ETag>" + xml_escaped(etags[index]) +
@@ -208,7 +209,7 @@ Result<void> Bucket::complete(const Upload& upload, const std::vector<std::strin
                     .headers = {{"content-type", "application/xml"}},
                     .body = as_bytes(parts),
                     .expects = "CompleteMultipartUploadResult"},
-                   upload.writer);
+                   upload.writer, replaces);
 }
 
 Result<void> Bucket::abort(const Upload& upload) {
@@ -227,7 +228,11 @@ Result<void> Bucket::abort_all(const std::string& name) {
         const std::vector<std::string> keys = page.each("Upload", "Key");
         const std::vector<std::string> ids = page.each("Upload", "UploadId");
         for (std::size_t index = 0; index < keys.size(); ++index) {
-            if (keys[index] == key && !ids[index].empty()) MR_TRY_VOID(abort({name, ids[index], ""}));
+            if (!keys[index].starts_with(key) || ids[index].empty()) continue;
+            // Another storage may lie below this one's prefix.
+            const std::string found = keys[index].substr(client_->place().prefix.size());
+            if (found == name || (name.empty() && ObjectName::parse(found)))
+                MR_TRY_VOID(abort({found, ids[index], ""}));
         }
         return ok();
     };

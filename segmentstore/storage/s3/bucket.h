@@ -50,15 +50,16 @@ public:
     Result<Upload> begin_upload(const std::string& name);
     // Parts count from 1. Returns the part's ETag.
     Result<std::string> put_part(const Upload& upload, std::size_t number, ByteView contents);
-    // Call require_absent() first. Errors as create().
-    Result<void> complete(const Upload& upload, const std::vector<std::string>& etags);
+    // Call require_absent() first, unless it `replaces` the object. Errors as create().
+    Result<void> complete(const Upload& upload, const std::vector<std::string>& etags, bool replaces);
     Result<void> abort(const Upload& upload);
-    // Aborts the uploads to `name` that a crash left behind. Only warns if the server does not allow that.
+    // Aborts the uploads that a crash left behind: those to `name`, or of all objects if it is empty. Only warns if the
+    // server does not allow that.
     Result<void> abort_all(const std::string& name);
 
 private:
     Result<web::HttpReply> head(const std::string& name);
-    Result<void> publish(Request request, const std::string& writer);
+    Result<void> publish(Request request, const std::string& writer, bool replaces = false);
     std::string new_writer();
     Error odd_reply(const std::string& name, const std::string& what) const;
 

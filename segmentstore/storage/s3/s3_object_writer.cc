@@ -28,9 +28,9 @@ public:
         MR_TRY(const Upload upload, begun());
         return storage_.bucket_.put_part(upload, number, contents);
     }
-    Result<void> complete(const std::vector<std::string>& etags) {
+    Result<void> complete(const std::vector<std::string>& etags, bool replaces) {
         MR_TRY(const Upload upload, begun());
-        return storage_.bucket_.complete(upload, etags);
+        return storage_.bucket_.complete(upload, etags, replaces);
     }
 
 private:
@@ -124,13 +124,14 @@ void S3ObjectWriter::send_part() {
 
 Task<Result<void>> S3ObjectWriter::finish() {
     if (upload_) send_part();
-    const Result<S3Storage::Clearance> clearance = co_await storage_.clear(name_);
+    const Result<S3Storage::Clearance> clearance = co_await storage_.clear(replaces_ ? "" : name_);
     if (!clearance) co_return noted(clearance.error());
     while (!progress_->sending.empty()) co_await progress_->changed.wait();
     if (progress_->error) co_return noted(*progress_->error);
     MR_CO_TRY_VOID(noted(co_await storage_.change(*clearance, [this] {
-        return upload_ ? upload_->complete(progress_->etags)
-                       : storage_.bucket_.create_absent(name_, part_.view(), &repeated_);
+        if (upload_) return upload_->complete(progress_->etags, replaces_);
+        return replaces_ ? storage_.bucket_.overwrite(name_, part_.view())
+                         : storage_.bucket_.create_absent(name_, part_.view(), &repeated_);
     })));
     if (!upload_) storage_.note_single_write(name_);
     upload_.reset();

@@ -17,7 +17,8 @@ namespace millrace::storage::s3 {
 
 class S3ObjectWriter final : public ObjectWriter {
 public:
-    S3ObjectWriter(S3Storage& storage, std::string name) : storage_{storage}, name_{std::move(name)} {}
+    S3ObjectWriter(S3Storage& storage, std::string name, bool replaces)
+        : storage_{storage}, name_{std::move(name)}, replaces_{replaces} {}
     // Aborts an unfinished upload in the background.
     ~S3ObjectWriter() override;
 
@@ -48,6 +49,7 @@ private:
 
     S3Storage& storage_;
     const std::string name_;
+    const bool replaces_;
     std::uint64_t size_ = 0;
     std::optional<Permits::Permit> writer_permit_;
     std::optional<Permits::Permit> part_permit_;

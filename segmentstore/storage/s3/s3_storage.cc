@@ -229,7 +229,15 @@ Task<Result<void>> S3Storage::remove_document(std::string name) {
 
 Task<Result<std::unique_ptr<ObjectWriter>>> S3Storage::create(ObjectName name, Claim) {
     MR_CO_TRY_VOID(co_await clear(name.to_string()));
-    co_return std::unique_ptr<ObjectWriter>{std::make_unique<S3ObjectWriter>(*this, name.to_string())};
+    co_return std::unique_ptr<ObjectWriter>{std::make_unique<S3ObjectWriter>(*this, name.to_string(), false)};
+}
+
+Task<Result<std::unique_ptr<ObjectWriter>>> S3Storage::replace(ObjectName name) {
+    co_return std::unique_ptr<ObjectWriter>{std::make_unique<S3ObjectWriter>(*this, name.to_string(), true)};
+}
+
+Task<Result<void>> S3Storage::remove_unfinished() {
+    return on(writes_, [this] { return bucket_.abort_all(""); });
 }
 
 Task<Result<Bytes>> S3Storage::read(ObjectName name, std::uint64_t offset, std::size_t length) {

@@ -50,6 +50,8 @@ public:
     Task<Result<void>> remove_document(std::string name) override;
 
     Task<Result<std::unique_ptr<ObjectWriter>>> create(ObjectName name, Claim claim = Claim::kOrdinary) override;
+    Task<Result<std::unique_ptr<ObjectWriter>>> replace(ObjectName name) override;
+    Task<Result<void>> remove_unfinished() override;
     Task<Result<Bytes>> read(ObjectName name, std::uint64_t offset, std::size_t length) override;
     Task<Result<std::uint64_t>> size(ObjectName name) override;
     Task<Result<void>> remove(ObjectName name) override;
