@@ -6,6 +6,7 @@
 
 #include "common/base/crc32c.h"
 #include "segmentstore/tiering/body_object.h"
+#include "segmentstore/tiering/extent_codec.h"
 #include "segmentstore/tiering/object_writer.h"
 
 namespace millrace::inspect {
@@ -49,6 +50,69 @@ Task<Result<container::Snapshot>> check_snapshot(storage::ObjectStorage& storage
     co_return damaged(name, tiering::kObjectHeaderBytes, snapshot.error().detail());
 }
 
+// Reads one object from front to back in large pieces, and answers the small reads of a check from the current piece.
+class PieceReader final : public storage::ObjectStorage {
+public:
+    PieceReader(ObjectStorage& storage, storage::ObjectName name, std::uint64_t bytes, const CheckOptions& options)
+        : storage_{storage}, name_{name}, bytes_{bytes}, options_{options} {}
+
+    std::uint64_t end() const { return begin_ + piece_.size(); }
+
+    // Reads the piece that begins at `offset`. REQUIRES: `offset` lies in the current piece or at its end.
+    Task<Result<void>> advance(std::uint64_t offset) {
+        const std::uint64_t known = end() - offset;
+        const auto wanted = static_cast<std::size_t>(std::min<std::uint64_t>(2 * kPieceBytes, bytes_ - offset));
+        MR_CO_TRY(Bytes piece, co_await storage_.read(name_, offset, wanted));
+        if (piece.size() < wanted)
+            co_return Error{ErrorCode::kIo, "object " + name_.to_string() + " has shrunk during the reading"};
+        begin_ = offset;
+        piece_ = std::move(piece);
+        if (options_.copy) co_return co_await options_.copy(piece_.slice(known));
+        co_return ok();
+    }
+
+    Task<Result<Bytes>> read(storage::ObjectName name, std::uint64_t offset, std::size_t length) override {
+        if (offset < begin_ || offset + length > end()) co_return co_await storage_.read(name, offset, length);
+        co_return piece_.slice(offset - begin_, length);
+    }
+    Task<Result<std::uint64_t>> size(storage::ObjectName) override { co_return bytes_; }
+    Task<Result<std::unique_ptr<storage::ObjectWriter>>> create(storage::ObjectName name,
+                                                                storage::Claim claim) override {
+        return storage_.create(name, claim);
+    }
+    Task<Result<void>> remove(storage::ObjectName name) override { return storage_.remove(name); }
+    Task<Result<std::vector<storage::ObjectName>>> list(ContainerId id) override { return storage_.list(id); }
+
+private:
+    ObjectStorage& storage_;
+    const storage::ObjectName name_;
+    const std::uint64_t bytes_;
+    const CheckOptions& options_;
+    std::uint64_t begin_ = 0;
+    Bytes piece_;
+};
+
+Task<Result<CheckedObject>> check_pieces(PieceReader& reader, storage::ObjectName name, bool expands) {
+    MR_CO_TRY(CheckedObject object, co_await inspect_object(reader, name));
+    if (object.kind == tiering::ObjectKind::kSnapshot) {
+        MR_CO_TRY_VOID(co_await check_snapshot(reader, name, object.bytes));
+    } else if (object.kind != tiering::ObjectKind::kData) {
+        MR_CO_TRY_VOID(co_await tiering::read_body(reader, name, nullptr));
+    }
+    // The footer's decoder has made sure that the extents follow each other without gaps.
+    for (const tiering::StoredExtent& listed : object.footer.extents) {
+        const container::TieredExtent extent = listed.in({name.epoch, name.sequence});
+        if (extent.stored_end() > reader.end()) MR_CO_TRY_VOID(co_await reader.advance(extent.position));
+        MR_CO_TRY(const Bytes stored, co_await reader.read(name, extent.position, extent.stored_length()));
+        if (expands ? !tiering::expand_extent(extent, stored).empty()
+                    : tiering::is_stored_intact(extent, stored.view()))
+            continue;
+        co_return Error{ErrorCode::kCorrupt, "object " + name.to_string() + " is damaged at position " +
+                                                 std::to_string(extent.position) + ": an extent fails its checksum"};
+    }
+    co_return std::move(object);
+}
+
 }  // namespace
 
 Task<Result<CheckedObject>> inspect_object(storage::ObjectStorage& storage, storage::ObjectName name) {
@@ -68,20 +132,15 @@ Task<Result<CheckedObject>> inspect_object(storage::ObjectStorage& storage, stor
     co_return std::move(object);
 }
 
-Task<Result<CheckedObject>> check_object(storage::ObjectStorage& storage, storage::ObjectName name) {
-    MR_CO_TRY(CheckedObject object, co_await inspect_object(storage, name));
-    if (object.kind == tiering::ObjectKind::kSnapshot) {
-        MR_CO_TRY_VOID(co_await check_snapshot(storage, name, object.bytes));
-    }
-    if (object.kind != tiering::ObjectKind::kData && object.kind != tiering::ObjectKind::kSnapshot) {
-        MR_CO_TRY_VOID(co_await tiering::read_body(storage, name, nullptr));
-    }
-    for (const tiering::StoredExtent& extent : object.footer.extents) {
-        const Result<Bytes> bytes =
-            co_await tiering::read_extent(storage, name.container, extent.in({name.epoch, name.sequence}));
-        if (!bytes) co_return bytes.error();
-    }
-    co_return std::move(object);
+Task<Result<CheckedObject>> check_object(storage::ObjectStorage& storage, storage::ObjectName name,
+                                         CheckOptions options) {
+    MR_CO_TRY(const std::uint64_t bytes, co_await storage.size(name));
+    PieceReader reader{storage, name, bytes, options};
+    if (bytes > 0) MR_CO_TRY_VOID(co_await reader.advance(0));
+    Result<CheckedObject> checked = co_await check_pieces(reader, name, options.expands);
+    if (!options.copy || (!checked && !checked.error().is(ErrorCode::kCorrupt))) co_return checked;
+    while (reader.end() < bytes) MR_CO_TRY_VOID(co_await reader.advance(reader.end()));
+    co_return checked;
 }
 
 Task<Result<std::optional<container::Snapshot>>> read_snapshot(storage::ObjectStorage& storage,

@@ -27,12 +27,16 @@ Bytes compress_extent(std::span<const Bytes> pieces, std::optional<std::uint32_t
     return Bytes::copy_of(stored.view());
 }
 
+bool is_stored_intact(const container::TieredExtent& extent, ByteView stored) {
+    if (stored.size() != extent.stored_length()) return false;
+    if (!extent.is_compressed()) return crc32c(stored) == extent.crc;
+    return stored.size() >= kCompressedHeadBytes && extent.length <= kMaxExtentBytes &&
+           LittleEndianReader{stored}.u32() == crc32c(stored.subspan(4));
+}
+
 Bytes expand_extent(const container::TieredExtent& extent, const Bytes& stored) {
-    if (stored.size() != extent.stored_length()) return {};
-    if (!extent.is_compressed()) return crc32c(stored.view()) == extent.crc ? stored : Bytes{};
-    if (stored.size() < kCompressedHeadBytes || extent.length > kMaxExtentBytes ||
-        LittleEndianReader{stored.view()}.u32() != crc32c(stored.view().subspan(4)))
-        return {};
+    if (!is_stored_intact(extent, stored.view())) return {};
+    if (!extent.is_compressed()) return stored;
     ByteBuffer plain;
     plain.resize(extent.length);
     const bool is_intact = zstd::expand(stored.view().subspan(kCompressedHeadBytes), plain.mutable_view()) &&

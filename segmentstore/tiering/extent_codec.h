@@ -18,6 +18,8 @@ inline constexpr std::size_t kCompressedHeadBytes = 8;
 // Returns the stored form of the extent that consists of `pieces`, or nothing if it would save too little.
 // `overhang` is the number of bytes by which the extent's last event reaches beyond it.
 Bytes compress_extent(std::span<const Bytes> pieces, std::optional<std::uint32_t> overhang = {});
+// Checks the stored form of the extent against its checksum, without expanding it.
+bool is_stored_intact(const container::TieredExtent& extent, ByteView stored);
 // Checks the stored form of the extent, and returns the segment's bytes. Returns nothing if it is damaged.
 Bytes expand_extent(const container::TieredExtent& extent, const Bytes& stored);
 // Reads the overhang from the head of a compressed extent, without a check.
