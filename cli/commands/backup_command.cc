@@ -17,6 +17,7 @@
 #include "segmentstore/storage/open/open_storage.h"
 #include "server/frontend/json_text.h"
 #include "server/node/cluster_operator.h"
+#include "server/os/data_directory.h"
 #include "server/os/secret_files.h"
 #include "server/recovery/backup.h"
 
@@ -36,7 +37,8 @@ nlohmann::ordered_json backup_as_json(const recovery::Manifest& backup) {
     return {{"number", backup.number},
             {"time_ms", backup.metadata.taken_ms},
             {"objects", backup.objects.size()},
-            {"bytes", backup.bytes()}};
+            {"bytes", backup.bytes()},
+            {"complete", backup.is_complete()}};
 }
 
 std::string size_text(std::uint64_t bytes) { return rounded_size(static_cast<double>(bytes)); }
@@ -62,11 +64,28 @@ Task<Result<recovery::BackupResult>> take_backup(Runtime runtime, client::Contro
     co_return co_await recovery::back_up(runtime, *source, std::move(request));
 }
 
+Result<void> check_destination(const std::string& place, const std::string& source) {
+    MR_TRY_VOID(check_outside(place, source));
+    const std::string directory = storage::directory_of_place(place);
+    if (directory.empty()) return ok();
+    std::error_code ignored;  // opening the place reports it
+    std::filesystem::path outer = std::filesystem::weakly_canonical(std::filesystem::absolute(directory), ignored);
+    outer = (outer / "").parent_path().parent_path();
+    if (status(outer, ignored).type() == std::filesystem::file_type::not_found) {
+        return Error{ErrorCode::kFailedPrecondition,
+                     "the directory '" + outer.string() + "' does not exist. Mount its disk, or create it"};
+    }
+    for (; outer.has_relative_path(); outer = outer.parent_path()) {
+        if (server::was_served(outer.string())) return check_outside(place, outer.string());
+    }
+    return ok();
+}
+
 int run_backup(const CommandLine& line, const BackupArguments& arguments) {
     const std::string place =
         arguments.directory.empty() ? arguments.storage : "file:" + arguments.directory + "/storage";
     if (place.empty()) return fail_usage(line, {ErrorCode::kInvalidArgument, "--storage or --data-dir is required"});
-    if (const auto apart = check_outside(arguments.request.backups, place); !apart) return fail(line, apart.error());
+    if (const auto fit = check_destination(arguments.request.backups, place); !fit) return fail(line, fit.error());
     server::secrets::close_new_files_to_others();
     Result<recovery::BackupResult> result = Error{ErrorCode::kCancelled, "interrupted"};
     const auto begun =
@@ -76,13 +95,21 @@ int run_backup(const CommandLine& line, const BackupArguments& arguments) {
     if (!begun || !result) return fail(line, begun ? result.error() : begun.error());
     if (line.json()) {
         auto json = backup_as_json(result->manifest);
-        json.update({{"copied_bytes", result->copied_bytes}, {"removed_backups", result->removed_backups}});
-        return print_line(line, server::json_text(json, 2)) ? kDone : kFailed;
+        json.update({{"copied_bytes", result->copied_bytes},
+                     {"removed_backups", result->removed_backups},
+                     {"damage", result->damage}});
+        if (!print_line(line, server::json_text(json, 2))) return kFailed;
+    } else {
+        print_backup(line, result->manifest,
+                     result->manifest.is_complete() ? "is complete and verified" : "is incomplete");
+        const std::size_t removed = result->removed_backups;
+        const std::string done = "copied " + size_text(result->copied_bytes) +
+                                 (result->manifest.number == 1 ? " to a new place" : "") +
+                                 (removed > 0 ? ", and removed " + counted(removed, "older backup") : "");
+        if (report_done(line, done) != kDone) return kFailed;
     }
-    print_backup(line, result->manifest, "is complete and verified");
-    const std::size_t removed = result->removed_backups;
-    return report_done(line, "copied " + size_text(result->copied_bytes) +
-                                 (removed > 0 ? ", and removed " + counted(removed, "older backup") : ""));
+    for (const std::string& sentence : result->damage) fail(line, {ErrorCode::kCorrupt, sentence});
+    return result->damage.empty() ? kDone : kFailed;
 }
 
 }  // namespace
@@ -129,7 +156,7 @@ Task<Result<void>> print_backups(Runtime runtime, const CommandLine& line, std::
     MR_CO_TRY(const auto backups, co_await recovery::open_backups(runtime, std::move(place)));
     MR_CO_TRY(const std::vector<std::uint64_t> numbers, co_await recovery::list_manifests(*backups));
     auto json = nlohmann::ordered_json::array();
-    std::vector<std::vector<std::string>> rows{{"NUMBER", "TIME", "OBJECTS", "SIZE"}};
+    std::vector<std::vector<std::string>> rows{{"NUMBER", "TIME", "OBJECTS", "SIZE", "COMPLETE"}};
     Result<void> all_read = ok();
     for (const std::uint64_t number : numbers) {
         const Result<recovery::Manifest> backup = co_await recovery::load_manifest(*backups, number);
@@ -139,7 +166,8 @@ Task<Result<void>> print_backups(Runtime runtime, const CommandLine& line, std::
         }
         json.push_back(backup_as_json(*backup));
         rows.push_back({std::to_string(number), time_text(static_cast<std::uint64_t>(backup->metadata.taken_ms)),
-                        with_commas(backup->objects.size()), size_text(backup->bytes())});
+                        with_commas(backup->objects.size()), size_text(backup->bytes()),
+                        backup->is_complete() ? "yes" : "no"});
     }
     print_line(line, line.json() ? server::json_text(json, 2) : format_table(rows));
     co_return all_read;
@@ -159,15 +187,19 @@ void add_backup_command(CLI::App& root, CommandLine& line) {
                      "Instead, a standalone server's directory that has its storage")
         ->transform(with_home)
         ->type_name("DIR");
-    command->add_option("--keep", arguments->request.keep, "Afterwards, remove all but the newest N backups")
+    command
+        ->add_option("--keep", arguments->request.keep,
+                     "Remove all but the newest N backups and the newest complete one")
         ->check(CLI::Range(1, 1000000000))
         ->type_name("N");
+    command->add_flag("--verify", arguments->request.verifies_all,
+                      "Read all earlier copies that the backup uses, and replace damaged ones");
     add_client_options(*command, line);
     command->footer(
         "The backup has everything that was acknowledged before the command began, but no users and no keys. The "
         "command\n"
-        "flushes the servers, copies the objects that PLACE lacks, and reads the whole backup back. It needs an\n"
-        "administrator, and must be able to read the storage. docs/operate/backup.md has the details.\n"
+        "flushes the servers, and checks and copies the objects that PLACE lacks. It needs an administrator, and must\n"
+        "be able to read the storage. It exits with 1 if it has met damage. docs/operate/backup.md has the details.\n"
         "Examples:\n"
         "  millrace backup /backup/millrace --data-dir /var/lib/millrace\n"
         "  millrace backup s3://backups/millrace --storage file:/mnt/millrace --keep 7");

@@ -16,12 +16,12 @@ bool has_entry(const std::string& directory, std::string_view name) {
     return !directory.empty() && secrets::exists(secrets::path_in(directory, name));
 }
 
+}  // namespace
+
 // The journal proves nothing, because it may be a fresh mount.
 bool was_served(const std::string& directory) {
     return has_entry(directory, "segmentstore.format") || has_entry(directory, "identity");
 }
-
-}  // namespace
 
 WithoutSetting allowed_without_setting(const std::string& data_directory, const std::string& users_file) {
     if (has_entry(data_directory, kHadUsers) || secrets::exists(users_file)) return WithoutSetting::kNowhere;

@@ -14,6 +14,9 @@ namespace millrace::server {
 // Where a server may run if nothing states the setting `security`.
 enum class WithoutSetting : std::uint8_t { kNowhere, kOnLoopback, kAnywhere };
 
+// Whether this is the data directory of a server or a node.
+bool was_served(const std::string& directory);
+
 // Either path may be empty or missing.
 WithoutSetting allowed_without_setting(const std::string& data_directory, const std::string& users_file);
 

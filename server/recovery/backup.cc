@@ -9,12 +9,11 @@
 #include <set>
 #include <utility>
 
-#include "common/base/text.h"
 #include "common/runtime/at_once.h"
-#include "segmentstore/inspect/object_check.h"
-#include "segmentstore/storage/open/open_storage.h"
-#include "segmentstore/tiering/history.h"
-#include "server/recovery/object_copy.h"
+#include "segmentstore/storage/refusal.h"
+#include "segmentstore/tiering/index_rebuilder.h"
+#include "server/recovery/backup_pruner.h"
+#include "server/recovery/object_saver.h"
 #include "server/recovery/salvage.h"
 
 namespace millrace::recovery {
@@ -31,28 +30,16 @@ Result<void> unless_gone(const Result<void>& result) {
     return !result && result.error().is(ErrorCode::kNotFound) ? ok() : result;
 }
 
-// An object ends with a checksum of its contents, or of their checksums.
-Task<Result<std::string>> read_size_and_end(storage::ObjectStorage& storage, storage::ObjectName name) {
-    constexpr std::uint64_t kEndBytes = 64;
-    MR_CO_TRY(const std::uint64_t size, co_await storage.size(name));
-    MR_CO_TRY(const Bytes end, co_await storage.read(name, size - std::min(size, kEndBytes), kEndBytes));
-    co_return std::to_string(size) + ":" + to_hex(end.view());
-}
-
 class BackupRun {
 public:
     BackupRun(Runtime runtime, storage::LongTermStorage& source, BackupRequest request)
         : runtime_{runtime}, source_{source}, request_{std::move(request)} {}
 
     Task<Result<BackupResult>> run() {
-        // A wrong server or storage must not claim the place.
-        MR_CO_TRY_VOID(co_await flush());
         MR_CO_TRY_VOID(co_await open_target());
         for (int attempt = 1;; ++attempt) {
             const Result<void> copied = co_await copy_round();
             if (copied) break;
-            if (copied.error().is(ErrorCode::kCorrupt))
-                co_return Error{ErrorCode::kCorrupt, copied.error().detail() + ". Run 'millrace storage verify'"};
             if (!copied.error().is(ErrorCode::kNotFound)) co_return copied.error();
             if (attempt == kBackupAttempts) {
                 co_return Error{ErrorCode::kUnavailable, "the storage changes faster than the backup can follow: " +
@@ -60,14 +47,10 @@ public:
             }
             MR_CO_TRY_VOID(co_await flush());
         }
-        // S3 has no lock, and another run may have removed objects that this one relies on.
-        MR_CO_TRY(const std::vector<std::uint64_t> numbers, co_await list_manifests(*target_));
-        if (numbers != earlier_)
-            co_return Error{ErrorCode::kInUse, "another backup has changed '" + target_->place() + "' meanwhile"};
-        manifest_.number = earlier_.empty() ? 1 : earlier_.back() + 1;
-        MR_CO_TRY_VOID(co_await store_manifest(*target_, manifest_));
-        MR_CO_TRY(const std::size_t removed, co_await prune());
-        co_return BackupResult{std::move(manifest_), copied_bytes_, removed};
+        MR_CO_TRY_VOID(co_await pruner_->add_backup(manifest_, saver_->present()));
+        damage_.insert(saver_->damage().begin(), saver_->damage().end());
+        damage_.insert(pruner_->damage().begin(), pruner_->damage().end());
+        co_return BackupResult{std::move(manifest_), saver_->copied_bytes(), pruner_->removed(), std::move(damage_)};
     }
 
 private:
@@ -75,14 +58,18 @@ private:
     Task<Result<void>> flush() {
         MR_CO_TRY(const std::vector<CopyName> before, co_await list_copies(source_));
         const std::int64_t began_ms = runtime_.clock.wall_now().time_since_epoch().count();
-        MR_CO_TRY_VOID(co_await request_.flush());
+        const Result<void> flushed = co_await request_.flush();
+        if (!flushed && !flushed.error().is(ErrorCode::kCorrupt) && !flushed.error().is(ErrorCode::kFailedPrecondition))
+            co_return flushed;
         flushed_at_ = runtime_.clock.now();
         MR_CO_TRY(const std::vector<CopyName> copies, co_await list_copies(source_));
         if (copies.empty() || copies == before) {
+            if (!flushed) co_return flushed;
             co_return Error{ErrorCode::kFailedPrecondition,
                             "the flush has stored no metadata in '" + source_.place() +
                                 "'. Check that this storage belongs to the server at --controller"};
         }
+        if (!flushed) damage_.insert(flushed.error().detail());
         manifest_ = {};
         manifest_.generation = copies.back().generation;
         MR_CO_TRY(manifest_.metadata, co_await load_copy(source_, copies.back()));
@@ -91,14 +78,22 @@ private:
         co_return ok();
     }
 
+    // The flush follows the look at earlier backups, so that this one is newer than all of them.
     Task<Result<void>> open_target() {
-        MR_CO_TRY(target_, co_await claim_backups(runtime_, request_.backups, source_.id()));
-        if (const std::string directory = storage::directory_of_place(request_.backups); !directory.empty()) {
-            MR_CO_TRY(lock_, co_await runtime_.disk.lock_directory(directory));
+        // A wrong server or storage must not claim a new place.
+        MR_CO_TRY(target_,
+                  co_await claim_backups(runtime_, request_.backups, source_.id(), [this] { return flush(); }));
+        pruner_.emplace(runtime_, *target_, request_.keep);
+        MR_CO_TRY(std::optional<Manifest> previous, co_await pruner_->open());
+        if (previous) {
+            MR_CO_TRY(containers_, previous->containers());
+        } else if (containers_ == 0) {
+            MR_CO_TRY_VOID(co_await flush());
         }
-        MR_CO_TRY(earlier_, co_await list_manifests(*target_));
-        MR_CO_TRY(const Listing listing, co_await list_objects(*target_, containers_));
-        for (const auto& names : listing) present_.insert(names.begin(), names.end());
+        MR_CO_TRY(std::set<storage::ObjectName> present, co_await pruner_->make_room(source_, containers_));
+        if (previous) MR_CO_TRY_VOID(co_await flush());
+        saver_.emplace(source_, *target_, std::move(present), std::move(previous).value_or(Manifest{}),
+                       request_.verifies_all);
         co_return ok();
     }
 
@@ -126,7 +121,7 @@ private:
         }
         if (!is_whole) co_return is_whole;
         for (const auto& names : needed) {
-            for (const storage::ObjectName& name : names) manifest_.objects[name] = verified_.at(name);
+            for (const storage::ObjectName& name : names) manifest_.objects[name] = saver_->size_of(name);
         }
         co_return ok();
     }
@@ -139,124 +134,82 @@ private:
             if (number == id.number()) done = all;
             all += needed[number].size();
         }
-        Result<void> is_whole = ok();
-        const auto copy = [&](storage::ObjectName name) -> Task<Result<void>> {
-            const Result<void> secured = co_await secure(name);
-            if (!secured) is_whole = secured;
+        const auto after_each = [&]() -> Task<void> {
             request_.progress(++done, all);
-            if (runtime_.clock.now() >= flushed_at_ + kFlushEvery) {
-                flushed_at_ = runtime_.clock.now();
-                (void)co_await request_.flush();  // a failure only lets the servers rewrite objects
-            }
-            co_return unless_gone(secured);
+            if (runtime_.clock.now() < flushed_at_ + kFlushEvery) co_return;
+            flushed_at_ = runtime_.clock.now();
+            (void)co_await request_.flush();  // a failure only lets the servers rewrite objects
         };
-        // Compaction soon replaces the newest objects, so they come first.
         const std::vector<storage::ObjectName>& names = needed[id.number()];
-        MR_CO_TRY_VOID(co_await for_each_at_once(std::vector(names.rbegin(), names.rend()), copy, kCopiesAtOnce));
-        if (!is_whole) co_return is_whole;
-        MR_CO_TRY(const SalvagedContainer salvaged,
-                  co_await salvage(*target_, id, names, {.generation = manifest_.generation}));
-        if (!salvaged.is_damaged && !salvaged.lacks_old_data) co_return ok();
+        MR_CO_TRY_VOID(co_await saver_->save_all(names, after_each));
+        if (std::ranges::any_of(names, [this](storage::ObjectName name) { return saver_->size_of(name) == 0; }))
+            co_return ok();
+        const Result<SalvagedContainer> salvaged =
+            co_await salvage(*target_, id, names, {.generation = manifest_.generation});
+        // An archived copy can only be trusted.
+        if (!salvaged && !tiering::is_loss(salvaged.error()))
+            co_return storage::is_refusal(salvaged.error()) ? ok() : salvaged.error();
+        if (!salvaged || salvaged->is_damaged)
+            saver_->distrust(names);
+        else if (!salvaged->lacks_old_data)
+            co_return ok();
         // A snapshot can fall between the parts of a table checkpoint, or precede the copy of a topic's cleaner.
         co_return Error{ErrorCode::kNotFound, "the snapshot of container " + to_string(id) + " lacks older data"};
     }
 
     // Copies the snapshot at once, because a busy container soon replaces it. `needed` gets its name and its objects.
     Task<Result<void>> take_snapshot(ContainerId id, std::vector<storage::ObjectName>& needed) {
-        MR_CO_TRY(const std::vector<storage::ObjectName> listed, co_await source_.list(id));
+        MR_CO_TRY(std::vector<storage::ObjectName> listed, co_await source_.list(id));
+        std::erase_if(listed, [this](const auto& name) { return generation_of(name.epoch) > manifest_.generation; });
         SalvagedContainer found;
         found.generation = manifest_.generation;
         MR_CO_TRY(const auto snapshot, co_await read_newest_snapshot(source_, listed, found));
-        if (found.is_damaged) co_return Error{ErrorCode::kCorrupt, found.findings.front().text};
-        if (!snapshot) {
-            if (needed.empty() && (listed.empty() || generation_of(listed.front().epoch) > manifest_.generation))
-                co_return ok();
-            // The first snapshot is under way, or the listing fell between two.
-            co_return Error{ErrorCode::kNotFound, "container " + to_string(id) + " has no snapshot"};
+        // The damaged object may be the newest snapshot, so a restore gets all that a recovery would have.
+        if (found.is_damaged || (listed.empty() && needed.empty())) {
+            needed = std::move(listed);
+            co_return ok();
         }
-        MR_CO_TRY_VOID(co_await secure(*found.snapshot));
-        std::map<container::ObjectId, container::ObjectTable::Object> objects;
-        for (const container::ObjectTable::Object& object : snapshot->objects) objects[object.id] = object;
-        tiering::History history{source_, id};
-        MR_CO_TRY(objects, co_await history.objects(std::move(objects)));
-        MR_CO_TRY_VOID(history.check_whole());
-        needed = {*found.snapshot};
-        for (const auto& [object_id, object] : objects) {
-            if (object.in_use()) needed.push_back({id, object_id.epoch, object_id.sequence});
+        // The first snapshot is under way, or the listing fell between two.
+        if (!snapshot) co_return Error{ErrorCode::kNotFound, "container " + to_string(id) + " has no snapshot"};
+        std::vector<storage::ObjectName> copies{*found.snapshot};
+        for (const container::ObjectTable::Object& object : snapshot->objects) {
+            const storage::ObjectName name{id, object.id.epoch, object.id.sequence};
+            const bool is_copy = object.snapshot && object.dead_since == container::Lsn{} && name < *found.snapshot;
+            if (is_copy && std::ranges::binary_search(listed, name)) copies.push_back(name);
         }
+        for (const storage::ObjectName& name : copies) MR_CO_TRY_VOID(co_await saver_->save(name));
+        MR_CO_TRY(needed, co_await saver_->objects_of(id, *snapshot));
+        std::ranges::copy_if(copies, std::back_inserter(needed), [&](storage::ObjectName name) {
+            return name == *found.snapshot || saver_->size_of(name) > 0;
+        });
         std::ranges::sort(needed);
+        needed.erase(std::unique(needed.begin(), needed.end()), needed.end());
         co_return ok();
-    }
-
-    // Makes sure that the target has an intact copy of the object.
-    Task<Result<void>> secure(storage::ObjectName name) {
-        if (verified_.contains(name)) co_return ok();
-        if (present_.contains(name)) {
-            MR_CO_TRY(const bool is_usable, co_await check_earlier_copy(name));
-            if (is_usable) {
-                MR_CO_TRY(const std::uint64_t size, co_await target_->size(name));
-                verified_[name] = size;
-                co_return ok();
-            }
-            MR_CO_TRY_VOID(co_await target_->remove(name));
-            present_.erase(name);
-        }
-        MR_CO_TRY(const std::uint64_t bytes, co_await copy_object(source_, *target_, name));
-        present_.insert(name);
-        copied_bytes_ += verified_[name] = bytes;
-        co_return ok();
-    }
-
-    // False: the copy is damaged, and the source can replace it.
-    Task<Result<bool>> check_earlier_copy(storage::ObjectName name) {
-        MR_CO_TRY(const std::string original, co_await read_size_and_end(source_, name));
-        MR_CO_TRY(const std::string copy, co_await read_size_and_end(*target_, name));
-        const Result<inspect::CheckedObject> checked = co_await inspect::check_object(*target_, name);
-        if (!checked && !checked.error().is(ErrorCode::kCorrupt)) co_return checked.error();
-        if (checked && copy == original) co_return true;
-        MR_CO_TRY_VOID(co_await inspect::check_object(source_, name));
-        if (!checked) co_return false;
-        co_return Error{ErrorCode::kFailedPrecondition,
-                        "'" + target_->place() + "' has another object " + name.to_string() +
-                            ", so the server was rolled back since an earlier backup. Name a new or empty place"};
-    }
-
-    // Removes the manifests first, so that no listed backup ever lacks an object.
-    Task<Result<std::size_t>> prune() {
-        if (request_.keep == 0) co_return 0;
-        const std::size_t surplus = earlier_.size() - std::min(earlier_.size(), request_.keep - 1);
-        for (const auto& [name, size] : manifest_.objects) present_.erase(name);
-        for (std::size_t i = surplus; i < earlier_.size(); ++i) {
-            const Result<Manifest> kept = co_await load_manifest(*target_, earlier_[i]);
-            if (!kept)
-                co_return Error{kept.error()}.while_doing("the new backup is complete, but --keep has removed nothing");
-            for (const auto& [name, size] : kept->objects) present_.erase(name);
-        }
-        for (std::size_t i = 0; i < surplus; ++i) MR_CO_TRY_VOID(co_await remove_manifest(*target_, earlier_[i]));
-        const auto remove = [this](storage::ObjectName name) { return target_->remove(name); };
-        MR_CO_TRY_VOID(co_await for_each_at_once(std::vector(present_.begin(), present_.end()), remove, kCopiesAtOnce));
-        co_return surplus;
     }
 
     const Runtime runtime_;
     storage::LongTermStorage& source_;
     const BackupRequest request_;
     std::unique_ptr<storage::LongTermStorage> target_;
-    std::unique_ptr<DirectoryLock> lock_;
-    std::vector<std::uint64_t> earlier_;
-    std::set<storage::ObjectName> present_;                  // in the target
-    std::map<storage::ObjectName, std::uint64_t> verified_;  // by this run, with their sizes
+    std::optional<Pruner> pruner_;
+    std::optional<ObjectSaver> saver_;
     Manifest manifest_;
     std::uint32_t containers_ = 0;
-    std::uint64_t copied_bytes_ = 0;
+    std::set<std::string> damage_;
     MonotonicTime flushed_at_;
 };
 
 }  // namespace
 
 Task<Result<BackupResult>> back_up(Runtime runtime, storage::LongTermStorage& source, BackupRequest request) {
+    const std::string place = request.backups;
     BackupRun run{runtime, source, std::move(request)};
-    co_return co_await run.run();
+    Result<BackupResult> result = co_await run.run();
+    if (result || !result.error().is(ErrorCode::kNoSpace)) co_return result;
+    co_return Error{
+        ErrorCode::kNoSpace,
+        "'" + place +
+            "' is full. Give it more room, or run the command with a lower --keep, which first removes older backups"};
 }
 
 }  // namespace millrace::recovery

@@ -4,13 +4,17 @@
 // Lifetime: the storage outlives the call.
 #pragma once
 
+#include <set>
+
 #include "server/recovery/backup_manifest.h"
 
 namespace millrace::recovery {
 
 struct BackupRequest {
-    std::string backups;   // the place
-    std::size_t keep = 0;  // removes all but this many backups; 0 keeps all
+    std::string backups;        // the place
+    std::size_t keep = 0;       // removes all but this many backups and the newest complete one; 0 keeps all
+    bool verifies_all = false;  // reads all earlier copies that the backup uses, and not only a share
+    // kCorrupt and kFailedPrecondition name damage that the flush has met.
     std::function<Task<Result<void>>()> flush;
     CopyProgress progress;
 };
@@ -19,10 +23,11 @@ struct BackupResult {
     Manifest manifest;
     std::uint64_t copied_bytes = 0;
     std::size_t removed_backups = 0;
+    std::set<std::string> damage;  // sentences; the run has saved all that it could
 };
 
 // Only reads `source`. A call that fails or is killed leaves the earlier backups intact, and the next one uses its
-// objects. Errors: kFailedPrecondition, kCorrupt (the source is damaged), kInUse, those of the flush and the storages.
+// objects. Errors: kFailedPrecondition, kInUse, kNoSpace, those of the flush and the storages.
 Task<Result<BackupResult>> back_up(Runtime runtime, storage::LongTermStorage& source, BackupRequest request);
 
 }  // namespace millrace::recovery

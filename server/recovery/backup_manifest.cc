@@ -6,8 +6,10 @@
 
 #include "common/base/text.h"
 #include "common/cluster/settings.h"
+#include "common/metadata/tree_rules.h"
 #include "common/runtime/fresh_directory.h"
 #include "segmentstore/storage/open/open_storage.h"
+#include "segmentstore/tiering/index_rebuilder.h"
 
 namespace millrace::recovery {
 
@@ -15,9 +17,11 @@ namespace {
 
 constexpr const char* kManifestsFolder = "backups";
 constexpr const char* kSourceFolder = "backups-of";
+constexpr const char* kSecondCopy = "-copy";
 // A manifest is a copy of the metadata with these further nodes.
 constexpr const char* kGenerationNode = "/backup";
 constexpr std::string_view kObjectNodes = "/backup/";
+constexpr std::string_view kMomentNodes = "/moment/";
 
 std::string manifest_document(std::uint64_t number) { return kManifestsFolder + ("/" + std::to_string(number)); }
 
@@ -36,6 +40,9 @@ Result<Manifest> decode_manifest(std::uint64_t number, ByteView bytes) {
         if (!name || !size) return malformed;
         manifest.objects[*name] = *size;
     }
+    node = nodes.lower_bound(std::string{kMomentNodes});
+    for (; node != nodes.end() && node->first.starts_with(kMomentNodes); node = nodes.erase(node))
+        manifest.moment += node->second.value;
     MR_TRY_VOID(manifest.containers());
     return manifest;
 }
@@ -46,6 +53,10 @@ std::uint64_t Manifest::bytes() const {
     std::uint64_t sum = 0;
     for (const auto& [name, size] : objects) sum += size;
     return sum;
+}
+
+bool Manifest::is_complete() const {
+    return std::ranges::none_of(objects, [](const auto& object) { return object.second == 0; });
 }
 
 Result<std::uint32_t> Manifest::containers() const {
@@ -84,20 +95,30 @@ Task<Result<bool>> adopt_blank(Runtime runtime, storage::LongTermStorage& storag
 }
 
 Task<Result<std::unique_ptr<storage::LongTermStorage>>> claim_backups(Runtime runtime, std::string place,
-                                                                      storage::StorageId source) {
+                                                                      storage::StorageId source,
+                                                                      std::function<Task<Result<void>>()> approve) {
     auto opened = co_await storage::open_storage(runtime, place);
-    bool is_new = !opened && opened.error().is(ErrorCode::kNotFound);
-    if (is_new) {
-        opened = co_await storage::open_storage(runtime, place, storage::IfMissing::kFormat);
-    } else if (opened) {
-        MR_CO_TRY(is_new, co_await adopt_blank(runtime, **opened, kSourceFolder));
+    if (!opened && !opened.error().is(ErrorCode::kNotFound)) co_return opened;
+    std::vector<std::string> sources;
+    if (opened) {
+        MR_CO_TRY(sources, co_await (*opened)->list_documents(kSourceFolder));
     }
-    if (!opened) co_return opened;
-    if (is_new) {
-        MR_CO_TRY_VOID(co_await (*opened)->create_document(
-            kSourceFolder + ("/" + to_hex(source)), Bytes::copy_of("Use 'millrace restore' to read this place.\n")));
+    if (sources.empty()) {
+        MR_CO_TRY_VOID(co_await approve());
+        bool is_new = !opened;
+        if (is_new) {
+            opened = co_await storage::open_storage(runtime, place, storage::IfMissing::kFormat);
+            if (!opened) co_return opened;
+        } else {
+            MR_CO_TRY(is_new, co_await adopt_blank(runtime, **opened, kSourceFolder));
+        }
+        if (is_new) {
+            MR_CO_TRY_VOID(
+                co_await (*opened)->create_document(kSourceFolder + ("/" + to_hex(source)),
+                                                    Bytes::copy_of("Use 'millrace restore' to read this place.\n")));
+        }
+        MR_CO_TRY(sources, co_await (*opened)->list_documents(kSourceFolder));
     }
-    MR_CO_TRY(const std::vector<std::string> sources, co_await (*opened)->list_documents(kSourceFolder));
     if (sources == std::vector{to_hex(source)}) co_return opened;
     co_return Error{ErrorCode::kFailedPrecondition,
                     "'" + (*opened)->place() +
@@ -121,17 +142,25 @@ Task<Result<std::unique_ptr<storage::LongTermStorage>>> open_backups(Runtime run
 Task<Result<std::vector<std::uint64_t>>> list_manifests(storage::LongTermStorage& backups) {
     MR_CO_TRY(const std::vector<std::string> names, co_await backups.list_documents(kManifestsFolder));
     std::vector<std::uint64_t> numbers;
-    for (const std::string& name : names) {
+    for (std::string_view name : names) {
+        if (name.ends_with(kSecondCopy)) name.remove_suffix(std::string_view{kSecondCopy}.size());
         if (const auto number = parse_number<std::uint64_t>(name)) numbers.push_back(*number);
     }
     std::ranges::sort(numbers);
+    numbers.erase(std::unique(numbers.begin(), numbers.end()), numbers.end());
     co_return numbers;
 }
 
 Task<Result<Manifest>> load_manifest(storage::LongTermStorage& backups, std::uint64_t number) {
-    const Result<Bytes> bytes = co_await backups.read_document(manifest_document(number));
-    Result<Manifest> manifest = bytes ? decode_manifest(number, *bytes) : bytes.error();
+    const auto load = [&](std::string document) -> Task<Result<Manifest>> {
+        MR_CO_TRY(const Bytes bytes, co_await backups.read_document(std::move(document)));
+        co_return decode_manifest(number, bytes);
+    };
+    Result<Manifest> manifest = co_await load(manifest_document(number));
     if (manifest) co_return manifest;
+    Result<Manifest> second = co_await load(manifest_document(number) + kSecondCopy);
+    // Only the loss of both copies may look like a lost backup, because --keep removes such a one.
+    if (second || (tiering::is_loss(manifest.error()) && !tiering::is_loss(second.error()))) co_return second;
     co_return std::move(manifest).error().while_doing("the manifest of backup " + std::to_string(number));
 }
 
@@ -140,12 +169,17 @@ Task<Result<void>> store_manifest(storage::LongTermStorage& backups, Manifest ma
     nodes[kGenerationNode].value = std::to_string(manifest.generation);
     for (const auto& [name, size] : manifest.objects)
         nodes[std::string{kObjectNodes} + name.to_string()].value = std::to_string(size);
+    for (std::size_t at = 0; at < manifest.moment.size(); at += metadata::kMaxValueBytes)
+        nodes[std::string{kMomentNodes} + hex_digits(at, 8)].value =
+            manifest.moment.substr(at, metadata::kMaxValueBytes);
     const Bytes bytes{controller::backup::encode_copy(manifest.metadata)};
-    co_return co_await backups.create_document(manifest_document(manifest.number), bytes);
+    MR_CO_TRY_VOID(co_await backups.create_document(manifest_document(manifest.number), bytes));
+    co_return co_await backups.create_document(manifest_document(manifest.number) + kSecondCopy, bytes);
 }
 
 Task<Result<void>> remove_manifest(storage::LongTermStorage& backups, std::uint64_t number) {
-    return backups.remove_document(manifest_document(number));
+    MR_CO_TRY_VOID(co_await backups.remove_document(manifest_document(number) + kSecondCopy));
+    co_return co_await backups.remove_document(manifest_document(number));
 }
 
 }  // namespace millrace::recovery

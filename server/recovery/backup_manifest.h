@@ -18,9 +18,11 @@ struct Manifest {
     std::uint64_t number = 0;
     Generation generation = 0;
     controller::backup::MetadataCopy metadata;             // its time is that of the backup
-    std::map<storage::ObjectName, std::uint64_t> objects;  // with their sizes
+    std::map<storage::ObjectName, std::uint64_t> objects;  // with their sizes; 0: the backup has no intact copy
+    std::string moment = {};                               // empty: the backup is not one moment
 
     std::uint64_t bytes() const;
+    bool is_complete() const;
     // kCorrupt.
     Result<std::uint32_t> containers() const;
 };
@@ -30,17 +32,19 @@ using CopyProgress = std::function<void(std::size_t done, std::size_t objects)>;
 // Each copy holds up to 8 MiB of memory, and two keep a disk busy while the others wait for S3.
 inline constexpr std::size_t kCopiesAtOnce = 4;
 
-// Opens the place for the backups of `source`, and creates it if it is new or empty.
+// Opens the place for the backups of `source`. Creates it if it is new or empty, and `approve` succeeds.
 // kFailedPrecondition: it holds something else.
 Task<Result<std::unique_ptr<storage::LongTermStorage>>> claim_backups(Runtime runtime, std::string place,
-                                                                      storage::StorageId source);
+                                                                      storage::StorageId source,
+                                                                      std::function<Task<Result<void>>()> approve);
 // Opens it for reading. kNotFound: it has no finished backup.
 Task<Result<std::unique_ptr<storage::LongTermStorage>>> open_backups(Runtime runtime, std::string place);
 
 // Oldest first.
 Task<Result<std::vector<std::uint64_t>>> list_manifests(storage::LongTermStorage& backups);
-// kNotFound, kCorrupt, kUnsupported.
+// One intact copy is enough. kNotFound, kCorrupt, kUnsupported.
 Task<Result<Manifest>> load_manifest(storage::LongTermStorage& backups, std::uint64_t number);
+// kAlreadyExists: another run has taken the number.
 Task<Result<void>> store_manifest(storage::LongTermStorage& backups, Manifest manifest);
 Task<Result<void>> remove_manifest(storage::LongTermStorage& backups, std::uint64_t number);
 

@@ -19,15 +19,28 @@ Task<Result<void>> finish_copy(storage::ObjectStorage& from, storage::ObjectName
     co_return co_await writer.finish();
 }
 
-Task<Result<std::uint64_t>> copy_object(storage::ObjectStorage& from, storage::ObjectStorage& to,
-                                        storage::ObjectName name, bool keeps_damage) {
-    MR_CO_TRY(const std::uint64_t bytes, co_await from.size(name));
-    MR_CO_TRY(const auto writer, co_await to.create(name));
-    MR_CO_TRY_VOID(co_await finish_copy(from, name, bytes, *writer));
-    const Result<inspect::CheckedObject> checked = co_await inspect::check_object(to, name);
-    if (checked) co_return checked->bytes;
-    if (checked.error().is(ErrorCode::kCorrupt) && !keeps_damage) MR_CO_TRY_VOID(co_await to.remove(name));
-    co_return checked.error();
+Task<Result<CopiedObject>> copy_object(storage::ObjectStorage& from, storage::LongTermStorage& to,
+                                       storage::ObjectName name, bool keeps_damage) {
+    std::unique_ptr<storage::ObjectWriter> writer;
+    const auto write = [&](Bytes piece) -> Task<Result<void>> {
+        if (!writer) {
+            MR_CO_TRY(writer, co_await to.replace(name));
+        }
+        std::vector<Bytes> pieces{std::move(piece)};
+        co_return co_await writer->append(std::move(pieces));
+    };
+    Result<void> written = ok();
+    inspect::CheckOptions options{.expands = false};
+    options.copy = [&](Bytes piece) -> Task<Result<void>> {
+        written = co_await write(std::move(piece));
+        co_return written;
+    };
+    const Result<inspect::CheckedObject> checked = co_await inspect::check_object(from, name, std::move(options));
+    if (!written) co_return written.error();
+    if (!checked && !(keeps_damage && writer && checked.error().is(ErrorCode::kCorrupt)))
+        co_return CopiedObject{0, checked.error()};
+    MR_CO_TRY_VOID(co_await writer->finish());
+    co_return CopiedObject{writer->size(), checked ? ok() : checked.error()};
 }
 
 }  // namespace millrace::recovery

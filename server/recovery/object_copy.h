@@ -5,7 +5,7 @@
 
 #include <cstdint>
 
-#include "segmentstore/storage/object_storage.h"
+#include "segmentstore/storage/long_term_storage.h"
 
 namespace millrace::recovery {
 
@@ -13,9 +13,13 @@ namespace millrace::recovery {
 Task<Result<void>> finish_copy(storage::ObjectStorage& from, storage::ObjectName name, std::uint64_t bytes,
                                storage::ObjectWriter& writer);
 
-// Copies the object, reads the copy back, and returns its size. kNotFound: `from` lacks it. kCorrupt: the copy fails
-// its checksums, and is removed again unless `keeps_damage` is set.
-Task<Result<std::uint64_t>> copy_object(storage::ObjectStorage& from, storage::ObjectStorage& to,
-                                        storage::ObjectName name, bool keeps_damage = false);
+struct CopiedObject {
+    std::uint64_t bytes = 0;  // that `to` has got
+    Result<void> source;      // the error of reading or checking the object, such as kNotFound or kCorrupt
+};
+// Checks the object while it copies it, and atomically replaces an earlier copy. An object that fails its checksums is
+// stored only with `keeps_damage`. Errors: those of `to`.
+Task<Result<CopiedObject>> copy_object(storage::ObjectStorage& from, storage::LongTermStorage& to,
+                                       storage::ObjectName name, bool keeps_damage);
 
 }  // namespace millrace::recovery

@@ -137,10 +137,9 @@ private:
         const Result<inspect::CheckedObject> earlier = co_await inspect::check_object(*target_, name);
         if (earlier) co_return ok();
         if (!is_damage(earlier.error())) co_return earlier.error();
-        if (earlier.error().is(ErrorCode::kCorrupt)) MR_CO_TRY_VOID(co_await target_->remove(name));
         // The other extents of a damaged object stay readable.
-        MR_CO_TRY_VOID(co_await copy_object(*backups_, *target_, name, request_.allows_damage));
-        co_return ok();
+        MR_CO_TRY(const CopiedObject copied, co_await copy_object(*backups_, *target_, name, request_.allows_damage));
+        co_return copied.source;
     }
 
     const Runtime runtime_;
