@@ -4,7 +4,9 @@
 #include <algorithm>
 #include <unordered_map>
 
+#include "client/batch/batch.h"
 #include "client/core_of.h"
+#include "client/reader/event_reader.h"
 #include "common/model/routing_hash.h"
 #include "common/model/segment_words.h"
 
@@ -38,9 +40,9 @@ public:
 
     Result<Next> next(std::chrono::milliseconds timeout) override {
         if (!reader_ && next_range_ < ranges_.size()) {
-            MR_TRY(reader_, client_.create_batch_reader(ranges_[next_range_++]));
+            MR_TRY(reader_, open(client::batch_reader_options(ranges_[next_range_++]), client::ReadKeys::kNamed));
         } else if (!reader_ && follow_from_) {
-            MR_TRY(reader_, client_.create_reader(stream_, {.position = std::exchange(follow_from_, std::nullopt)}));
+            MR_TRY(reader_, open({.position = std::exchange(follow_from_, std::nullopt)}, client::ReadKeys::kAll));
         }
         if (!reader_) return Next{Outcome::kEndOfStream, {}};
         // The caller must get a turn now and then, to notice a signal.
@@ -67,6 +69,13 @@ public:
     Result<std::int64_t> lag() override { return Error{ErrorCode::kUnsupported, "a choice of events has no lag"}; }
 
 private:
+    Result<std::unique_ptr<EventReader>> open(ReaderOptions options, client::ReadKeys keys) {
+        std::optional<wire::RecordFilter> filter;
+        if (key_) filter = wire::RecordFilter::of_key(*key_);
+        return client::make_event_reader(client::core_of(client_), stream_, std::move(options), keys,
+                                         std::move(filter));
+    }
+
     // A Kafka producer may choose any partition, and librdkafka's default differs from the topic's hash. So the key has
     // a position in each partition.
     Result<void> place_key() {
@@ -139,24 +148,32 @@ Result<std::unique_ptr<EventReader>> create_chosen_reader(const CommandLine& lin
 
 Result<KeyCounts> count_keys(EventReader& reader, std::size_t top) {
     constexpr std::size_t kKeysMax = 500'000;
+    constexpr std::size_t kKeyBytesMax = 32 * 1024 * 1024;
+    const auto size_of = [](const std::optional<std::string>& key) { return key ? key->size() : 0; };
     std::unordered_map<std::optional<std::string>, KeyCounts::Key> keys;
+    std::size_t key_bytes = 0;
     KeyCounts counts;
     while (true) {
         auto next = reader.next(std::chrono::seconds{1});
         if (!next && !next.error().is(ErrorCode::kTruncated)) return next.error();
         if (!next || next->outcome == EventReader::Outcome::kTimedOut) continue;
         if (next->outcome == EventReader::Outcome::kEndOfStream) break;
-        KeyCounts::Key& one = keys[std::move(next->event.key)];
+        const auto [entry, is_new] = keys.try_emplace(std::move(next->event.key));
+        if (is_new) key_bytes += size_of(entry->first);
+        KeyCounts::Key& one = entry->second;
         ++one.records;
         one.bytes += next->event.payload.size();
         one.segment = next->event.segment;
         ++counts.records;
-        if (keys.size() < kKeysMax) continue;
+        if (keys.size() < kKeysMax && key_bytes < kKeyBytesMax) continue;
         // Forgetting the rarer half bounds the memory.
         std::uint64_t rare = 0;
-        while (keys.size() > kKeysMax / 2) {
+        while (keys.size() > kKeysMax / 2 || key_bytes > kKeyBytesMax / 2) {
             rare = 2 * rare + 1;
-            std::erase_if(keys, [rare](const auto& entry) { return entry.second.records <= rare; });
+            std::erase_if(keys, [&](const auto& counted) {
+                if (counted.second.records <= rare) key_bytes -= size_of(counted.first);
+                return counted.second.records <= rare;
+            });
         }
         counts.error += rare;
     }

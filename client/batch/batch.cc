@@ -57,11 +57,11 @@ Task<Result<std::vector<BatchRange>>> find_batch_ranges(ClientCore& client, Stre
 
     std::vector<BatchRange> ranges(segments.size());
     SegmentQuestions questions{client};
+    MR_CO_TRY(const auto infos, co_await questions.infos(stream, segments));
     const auto measure = [&](std::size_t i) -> Task<Result<void>> {
         const SegmentId segment = segments[i];
         const std::int64_t begin = from.contains(segment) ? std::max<std::int64_t>(0, from.at(segment)) : 0;
-        const auto info = co_await questions.info(stream, segment);
-        if (!info && !info.error().is(ErrorCode::kNotFound)) co_return info.error();
+        const auto& info = infos[i];
         MR_CO_TRY(const std::int64_t first,
                   co_await questions.first_position(stream, segment, info ? info->start_offset : 0, begin));
         // Retention may move the head meanwhile; that is only an error for a caller who chose the start.

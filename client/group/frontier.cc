@@ -279,11 +279,12 @@ Task<Result<std::vector<UnreadPart>>> parts_after(ClientCore& client, StreamName
     MR_CO_TRY(const auto segments,
               co_await client.controller.segments_between(stream, from.stream_cut(), end.stream_cut()));
     SegmentQuestions ask{client};
+    MR_CO_TRY(const auto infos, co_await ask.infos(stream, segments));
     std::vector<UnreadPart> parts;
     const auto measure = [&](std::size_t i) -> Task<Result<void>> {
         const SegmentId id = segments[i];
-        const auto info = co_await ask.info(stream, id);
-        if (!info) co_return info.error().is(ErrorCode::kNotFound) ? ok() : info.error();
+        const auto& info = infos[i];
+        if (!info) co_return ok();
         const std::int64_t last = end.active.contains(id) ? end.active.at(id) : info->write_offset;
         MR_CO_TRY(const std::int64_t first,
                   co_await ask.first_position(stream, id, info->start_offset, from.active[id]));

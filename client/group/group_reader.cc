@@ -9,7 +9,6 @@
 #include "client/group/member.h"
 #include "client/streams/segment_questions.h"
 #include "client/transaction/transactional_writer.h"
-#include "common/runtime/at_once.h"
 
 namespace millrace::client {
 
@@ -161,19 +160,18 @@ private:
     }
 
     Task<Result<std::int64_t>> bytes_after(std::vector<Position> positions) {
-        std::vector<std::pair<group::Segment, std::int64_t>> places;
-        for (const Position& position : positions) {
-            for (const auto& [id, offset] : position.offsets) places.push_back({{id, position.stream}, offset});
-        }
+        SegmentQuestions ask{client_};
         std::int64_t bytes = 0;
-        const auto add = [&](std::size_t index) -> Task<Result<void>> {
-            const auto& [segment, offset] = places[index];
-            SegmentQuestions ask{client_};
-            MR_CO_TRY(const wire::StreamSegmentInfo info, co_await ask.info(segment.stream, segment.id));
-            bytes += std::max<std::int64_t>(0, info.write_offset - std::max(offset, info.start_offset));
-            co_return ok();
-        };
-        MR_CO_TRY_VOID(co_await for_each_at_once(client_.runtime.executor, places.size(), add));
+        for (const Position& position : positions) {
+            std::vector<SegmentId> ids;
+            for (const auto& [id, offset] : position.offsets) ids.push_back(id);
+            MR_CO_TRY(const auto infos, co_await ask.infos(position.stream, ids));
+            for (std::size_t i = 0; i < ids.size(); ++i) {
+                if (!infos[i]) co_return infos[i].error();
+                const std::int64_t first = std::max(position.offsets.at(ids[i]), infos[i]->start_offset);
+                bytes += std::max<std::int64_t>(0, infos[i]->write_offset - first);
+            }
+        }
         co_return bytes;
     }
 

@@ -88,11 +88,12 @@ private:
 }  // namespace
 
 Result<std::unique_ptr<EventReader>> make_event_reader(ClientCore& client, StreamName stream, ReaderOptions options,
-                                                       ReadKeys keys) {
-    MR_TRY(auto core, block_on<std::shared_ptr<ReaderCore>>(
-                          client.home, [&client, stream, options, keys]() -> Task<Result<std::shared_ptr<ReaderCore>>> {
-                              co_return co_await ReaderCore::open(client, stream, options, keys);
-                          }));
+                                                       ReadKeys keys, std::optional<wire::RecordFilter> filter) {
+    MR_TRY(auto core,
+           block_on<std::shared_ptr<ReaderCore>>(
+               client.home, [&client, stream, options, keys, filter]() -> Task<Result<std::shared_ptr<ReaderCore>>> {
+                   co_return co_await ReaderCore::open(client, stream, options, keys, filter);
+               }));
     return std::unique_ptr<EventReader>{std::make_unique<EventReaderFace>(client, std::move(core))};
 }
 

@@ -11,6 +11,7 @@ namespace millrace::client {
 
 // Blocks until the start position is known. Any thread except the client's.
 Result<std::unique_ptr<EventReader>> make_event_reader(ClientCore& client, StreamName stream, ReaderOptions options,
-                                                       ReadKeys keys = ReadKeys::kAll);
+                                                       ReadKeys keys = ReadKeys::kAll,
+                                                       std::optional<wire::RecordFilter> filter = {});
 
 }  // namespace millrace::client

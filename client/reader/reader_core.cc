@@ -16,7 +16,7 @@
 namespace millrace::client {
 
 Task<Result<std::shared_ptr<ReaderCore>>> ReaderCore::open(ClientCore& client, StreamName stream, ReaderOptions options,
-                                                           ReadKeys keys) {
+                                                           ReadKeys keys, std::optional<wire::RecordFilter> filter) {
     MR_CO_TRY_VOID(check_reader_memory("ReaderOptions::memory_bytes", options.memory_bytes));
     MR_CO_TRY_VOID(check_internal_name("scope", stream.scope));
     MR_CO_TRY_VOID(check_internal_name("stream", stream.stream));
@@ -61,6 +61,7 @@ Task<Result<std::shared_ptr<ReaderCore>>> ReaderCore::open(ClientCore& client, S
         if (keys == ReadKeys::kAll) MR_CO_TRY_VOID(co_await group::check_complete(client, what, *options.until));
     }
     auto reader = std::make_shared<ReaderCore>(client, std::move(stream), std::move(options), std::move(start));
+    reader->filter_ = std::move(filter);
     if (skipped) reader->handover_.push(Failure{std::move(*skipped), false});
     const auto begun = co_await reader->begin();
     if (!begun) {
@@ -106,8 +107,8 @@ std::size_t ReaderCore::read_ahead_bytes() const { return read_ahead_share(optio
 
 Task<void> ReaderCore::fetch(SegmentId segment, std::int64_t offset) {
     const bool bounded = options_.until && options_.until->offsets.contains(segment);
-    SegmentFetcher fetcher{context_, stream_, segment, offset,
-                           bounded ? options_.until->offsets.at(segment) : INT64_MAX};
+    SegmentFetcher fetcher{
+        context_, stream_, segment, offset, bounded ? options_.until->offsets.at(segment) : INT64_MAX, filter_};
     const auto read_ahead = std::make_shared<ReadAhead>();
     bool ended = false;
     while (!ended && !fetcher.at_until()) {

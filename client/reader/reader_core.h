@@ -29,7 +29,8 @@ class ReaderCore : public std::enable_shared_from_this<ReaderCore> {
 public:
     // Errors: kInvalidArgument, kFailedPrecondition, kNotFound, kUnavailable.
     static Task<Result<std::shared_ptr<ReaderCore>>> open(ClientCore& client, StreamName stream, ReaderOptions options,
-                                                          ReadKeys keys = ReadKeys::kAll);
+                                                          ReadKeys keys = ReadKeys::kAll,
+                                                          std::optional<wire::RecordFilter> filter = {});
 
     ReaderCore(ClientCore& client, StreamName stream, ReaderOptions options, Position start);
     ~ReaderCore();
@@ -64,6 +65,7 @@ private:
     Position fetched_ = start_;  // behind all bytes that the stores have sent
     Handover handover_;
     FetchContext context_;
+    std::optional<wire::RecordFilter> filter_;
     std::optional<SegmentGraph> graph_;
     std::map<SegmentId, bool> wanted_;         // caches the results of is_wanted()
     std::atomic<std::uint64_t> segments_ = 0;  // that have a fetcher

@@ -30,6 +30,10 @@ constexpr std::chrono::seconds kSilenceMin{60};
 constexpr std::chrono::seconds kSilenceMax{90};
 // The pauses between this many reads add up to about a second.
 constexpr int kDamagedReadsMax = 5;
+// The controller names the stores of fewer segments sooner than the stores do, one after the other.
+constexpr std::size_t kLocatedTogetherMin = 8;
+// A store that is down delays the segments of the others at most this long.
+constexpr std::chrono::seconds kLocatingTime{2};
 
 }  // namespace
 
@@ -59,6 +63,20 @@ Task<Result<void>> FetchContext::back_off(Retry& retry, Error error, std::string
     MR_CO_TRY(const auto wait, retry.failed(std::move(error), doing));
     ++retries_;
     co_return co_await pause(wait);
+}
+
+Task<void> FetchContext::locate(StreamName stream, SegmentId segment) {
+    if (pool_.known_store(stream, segment)) co_return;
+    unlocated_[stream].push_back(segment);
+    const Permits::Permit turn = co_await locating_.take();
+    if (!unlocated_.contains(stream)) co_return;
+    co_await yield();
+    std::vector<SegmentId> segments = std::move(unlocated_.extract(stream).mapped());
+    if (segments.size() < kLocatedTogetherMin) co_return;
+    Retry retry{client_.runtime.clock, kLocatingTime, kLocatingTime};
+    SegmentQuestions ask{client_.runtime.clock, pool_, retry};
+    // After a failure, each fetcher looks its own segment up.
+    (void)co_await ask.ask_stores(std::move(stream), std::move(segments));
 }
 
 Task<Result<void>> FetchContext::pause(std::chrono::nanoseconds duration) {
@@ -92,13 +110,14 @@ void SegmentFetcher::Fetched::excuse(const std::vector<std::int64_t>& partition_
 }
 
 SegmentFetcher::SegmentFetcher(FetchContext& context, StreamName stream, SegmentId segment, std::int64_t offset,
-                               std::int64_t until)
+                               std::int64_t until, std::optional<wire::RecordFilter> filter)
     : context_{context},
       stream_{std::move(stream)},
       segment_{segment},
       name_{segment_name(stream_, segment)},
       offset_{offset},
       until_{until},
+      filter_{std::move(filter)},
       retry_{context.client_.segment_retry(context.connected_before_)},
       broken_{context.pool_.broken()} {}
 
@@ -106,8 +125,11 @@ Task<Result<SegmentFetcher::Fetched>> SegmentFetcher::fetch(std::size_t bytes_ma
     if (damage_) co_return *damage_;
     Clock& clock = context_.client_.runtime.clock;
     SegmentPool& pool = context_.pool_;
-    // The rest of an event must come into memory anyway, however small this segment's share is.
-    bytes_max = std::max(bytes_max, cutter_.missing_bytes());
+    if (!std::exchange(is_located_, true)) co_await context_.locate(stream_, segment_);
+    // The rest of an event must come into memory anyway, however small this segment's share is. A read of that rest has
+    // no filter, so it should bring nothing else.
+    const std::size_t missing = cutter_.missing_bytes();
+    bytes_max = filter_ && is_in_large_event_ && missing > 0 ? missing : std::max(bytes_max, missing);
     const std::size_t most = std::min(bytes_max, MR_RARE("client.reads_little") ? kReadBytesMin : kReadBytesMax);
     const auto length = static_cast<std::int32_t>(std::min(static_cast<std::int64_t>(most), until_ - offset_));
     retry_.trying();
@@ -135,7 +157,8 @@ Task<Result<SegmentFetcher::Fetched>> SegmentFetcher::fetch(std::size_t bytes_ma
         asked = clock.now();  // the connection is up
         return wire::ReadSegment{name_, offset_, length, "", id};
     };
-    auto reply = co_await pool.call(stream_, segment_, make, retry_, std::nullopt, Permission::kRead, form_);
+    auto reply = co_await pool.call(stream_, segment_, make, retry_, std::nullopt, Permission::kRead,
+                                    wire::read_suffix(form_, filter_now()));
     if (asked) waited_since(*asked);
     if (reply) co_return co_await take_reply(std::move(*reply));
     // The store answered the question above and then held the read, as it does for an idle segment. So the previous
@@ -181,7 +204,8 @@ Task<Result<SegmentFetcher::Fetched>> SegmentFetcher::take_reply(wire::Message r
     if (auto* read = std::get_if<wire::SegmentRead>(&reply);
         read && read->segment == name_ && read->offset == offset_) {
         if (read->data.empty() && !read->end_of_segment) MR_CO_TRY_VOID(co_await context_.pause(kEmptyReplyPause));
-        if (wire::takes_gaps(form_) && wire::is_gap(read->data.view())) co_return take_sparse(read->data);
+        const bool takes_gaps = wire::takes_gaps(form_) || filter_now() != nullptr;
+        if (takes_gaps && wire::is_gap(read->data.view())) co_return take_sparse(read->data);
         if (!read->data.empty()) form_ = wire::ReadForm::kRecords;
         co_return take_data(std::move(read->data), read->end_of_segment);
     }
@@ -235,6 +259,7 @@ SegmentFetcher::Fetched SegmentFetcher::take_data(Bytes data, bool ended) {
     Fetched fetched;
     const Result<void> cut = cutter_.feed(std::move(data), fetched.runs);
     offset_ += static_cast<std::int64_t>(cutter_.take_positions());
+    is_in_large_event_ = fetched.runs.empty();
     if (!cut) {
         damage_ = Error{cut.error().code(), cut.error().detail() + kNoEventAdvice}.while_doing(
             "segment " + name_ + " before offset " + std::to_string(offset_));

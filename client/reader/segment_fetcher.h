@@ -7,6 +7,7 @@
 #include <atomic>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -14,6 +15,7 @@
 #include "client/client_core.h"
 #include "client/reader/run_cutter.h"
 #include "common/runtime/permits.h"
+#include "common/wire/record_filter.h"
 
 namespace millrace::client {
 
@@ -46,6 +48,8 @@ public:
 private:
     friend class SegmentFetcher;
 
+    // Lets the fetchers that start together find their stores with one request for each store.
+    Task<void> locate(StreamName stream, SegmentId segment);
     Task<Result<void>> pause(std::chrono::nanoseconds duration);
     bool needs_check(std::uint64_t broken) const { return check_ && checked_on_ < broken; }
     Task<Result<void>> run_check(std::uint64_t broken);
@@ -59,6 +63,8 @@ private:
     std::function<Task<Result<void>>()> check_;
     std::uint64_t checked_on_ = 0;  // the number of broken connections before the last check
     Permits checking_{1};
+    std::map<StreamName, std::vector<SegmentId>> unlocated_;
+    Permits locating_{1};
 };
 
 class SegmentFetcher {
@@ -74,8 +80,9 @@ public:
         void excuse(const std::vector<std::int64_t>& partition_starts);
     };
 
-    SegmentFetcher(FetchContext& context, StreamName stream, SegmentId segment, std::int64_t offset,
-                   std::int64_t until);
+    // With a `filter`, the store may send gaps in place of records.
+    SegmentFetcher(FetchContext& context, StreamName stream, SegmentId segment, std::int64_t offset, std::int64_t until,
+                   std::optional<wire::RecordFilter> filter = {});
 
     // Makes one attempt, which may yield nothing. At the tail it waits for the next event, however long that takes.
     // Every error is final. REQUIRES: !at_until().
@@ -89,6 +96,10 @@ public:
     bool at_until() const { return !damage_ && offset_ >= until_; }
 
 private:
+    // Null inside an event, whose bytes could look like a gap.
+    const wire::RecordFilter* filter_now() const {
+        return filter_ && cutter_.pending_bytes() == 0 ? &*filter_ : nullptr;
+    }
     Task<Result<Fetched>> retry_after(Error error, std::string doing);
     Task<Result<Fetched>> retry_after_loss(std::string where, std::string message);
     // Waiting for events does not count as retrying.
@@ -104,6 +115,9 @@ private:
     const std::string name_;
     std::int64_t offset_;  // the offset of the next byte to request
     const std::int64_t until_;
+    const std::optional<wire::RecordFilter> filter_;
+    bool is_located_ = false;
+    bool is_in_large_event_ = false;  // the last reply has completed no event
     RunCutter cutter_;
     Retry retry_;
     std::optional<Error> damage_;  // a corruption error, reported after the events that precede it

@@ -55,6 +55,17 @@ Task<Result<Endpoint>> Locations::find(StreamName stream, SegmentId segment, boo
     co_return answer;
 }
 
+std::optional<Endpoint> Locations::known(const StreamName& stream, SegmentId segment) const {
+    const auto found = known_.find(segment_name(stream, segment));
+    if (found == known_.end() || is_outdated(found->second)) return std::nullopt;
+    return found->second.store;
+}
+
+void Locations::learn(std::string segment, Endpoint store) {
+    if (known_.size() >= kLocationsMax) known_.clear();
+    known_.insert_or_assign(std::move(segment), Known{std::move(store), runtime_.clock.now()});
+}
+
 bool Locations::is_outdated(const Known& known) const {
     const auto left = left_at_.empty() ? left_at_.end() : left_at_.find(known.store.to_string());
     return left != left_at_.end() && known.heard_at < left->second;
@@ -116,8 +127,7 @@ Task<Result<Endpoint>> Locations::ask(StreamName stream, SegmentId segment, Ques
     if (*answer != *first_store_) several_stores_ = true;
     // The controller still names the store that this client has just failed to use.
     if (in_cluster() && answer->to_string() == before) controller_.controllers().doubt();
-    if (known_.size() >= kLocationsMax) known_.clear();
-    known_.insert_or_assign(name, Known{*answer, runtime_.clock.now()});
+    learn(name, *answer);
     co_return answer;
 }
 

@@ -32,6 +32,8 @@ public:
     //   refresh if the guess fails.
     Task<Result<Endpoint>> find(StreamName stream, SegmentId segment, bool refresh, Retry& retry,
                                 std::function<bool()> stopping, bool may_guess = false);
+    std::optional<Endpoint> known(const StreamName& stream, SegmentId segment) const;
+    void learn(std::string segment, Endpoint store);
     // Makes every waiting find() recheck its `stopping`.
     void interrupt();
     // Makes each later find() fail with kClosed. Every request to a store begins with one, so none is sent any more.

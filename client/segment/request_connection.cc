@@ -62,15 +62,12 @@ void RequestConnection::end(Error reason) {
 }
 
 Task<Result<wire::Message>> RequestConnection::call(wire::Message request, wire::RequestId id, Deadline deadline,
-                                                    std::function<bool()> moved, wire::ReadForm form) {
+                                                    std::function<bool()> moved, Bytes suffix) {
     MR_CO_TRY(const Gate::Pass pass, gate_.enter());
     if (over_) co_return *over_;
     Call call{{}, std::move(moved)};
     requests_.expect(id, call);
-    if (form != wire::ReadForm::kEvents)
-        link_->send_read_records(std::get<wire::ReadSegment>(request), form);
-    else
-        link_->send(request);
+    link_->send(request, suffix.view());
     auto answer = co_await call.wait_until(runtime_.clock, deadline.when());
     if (!answer) {
         requests_.forget(id);

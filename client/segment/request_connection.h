@@ -25,9 +25,9 @@ public:
     // Sends `request`, whose request id is `id`, and waits for the reply with that id. Errors: kUnavailable (broken;
     // fate unknown), kTimedOut, kClosed. REQUIRES: no other request with this id is under way; the object outlives the
     // call. While the store is silent, the call polls `moved`; a result of true ends the connection with
-    // kWrongHost. Only a ReadSegment may ask for records.
+    // kWrongHost. `suffix` follows the request's fields.
     Task<Result<wire::Message>> call(wire::Message request, wire::RequestId id, Deadline deadline,
-                                     std::function<bool()> moved = {}, wire::ReadForm form = wire::ReadForm::kEvents);
+                                     std::function<bool()> moved = {}, Bytes suffix = {});
 
     bool over() const { return over_.has_value(); }
     const std::string& peer() const { return link_->peer(); }

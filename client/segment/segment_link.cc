@@ -157,9 +157,9 @@ Task<Result<std::vector<wire::Message>>> SegmentLink::receive() {
     co_return messages;
 }
 
-void SegmentLink::send(const wire::Message& message) {
+void SegmentLink::send(const wire::Message& message, ByteView suffix) {
     look_for_silence_soon();
-    connection_.send_encoded([&message](ByteBuffer& out) { wire::encode(message, out); });
+    connection_.send_encoded([&](ByteBuffer& out) { wire::encode_with_suffix(message, suffix, out); });
     const auto has_token = [](const auto& one) {
         if constexpr (requires { one.delegation_token; })
             return !one.delegation_token.empty();
@@ -167,12 +167,6 @@ void SegmentLink::send(const wire::Message& message) {
             return false;
     };
     if (std::visit(has_token, message)) connection_.keep_queue_plain();
-}
-
-void SegmentLink::send_read_records(const wire::ReadSegment& read, wire::ReadForm form) {
-    look_for_silence_soon();
-    connection_.send_encoded([&](ByteBuffer& out) { wire::encode_read_records(read, out, form); });
-    if (!read.delegation_token.empty()) connection_.keep_queue_plain();
 }
 
 void SegmentLink::send(Bytes frames) {

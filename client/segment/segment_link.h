@@ -38,8 +38,7 @@ public:
     // kUnsupported for incompatible protocol versions.
     Task<Result<std::vector<wire::Message>>> receive();
 
-    void send(const wire::Message& message);
-    void send_read_records(const wire::ReadSegment& read, wire::ReadForm form);
+    void send(const wire::Message& message, ByteView suffix = {});
     void send(Bytes frames);
     std::size_t unsent_bytes() const { return connection_.queued_bytes(); }
     // Waits until no more than `at_most` bytes are unsent. Fails if the connection has ended.

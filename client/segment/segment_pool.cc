@@ -81,7 +81,7 @@ Task<Result<std::shared_ptr<RequestConnection>>> SegmentPool::connect(Lane& lane
 Task<Result<wire::Message>> SegmentPool::call(StreamName stream, SegmentId segment,
                                               std::function<wire::Message(wire::RequestId)> make, Retry& retry,
                                               std::optional<std::chrono::nanoseconds> reply_within,
-                                              Permission permission, wire::ReadForm form) {
+                                              Permission permission, Bytes suffix) {
     MR_CO_TRY(const Gate::Pass pass, gate_.enter());
     const std::string name = segment_name(stream, segment);
     const bool refresh = suspect_.erase(name) != 0;
@@ -114,7 +114,7 @@ Task<Result<wire::Message>> SegmentPool::call(StreamName stream, SegmentId segme
     wire::Message request = make(id);
     std::optional<wire::Message> copy;
     if (!token->text.empty() && put_token(request, *token)) copy = request;
-    auto reply = co_await (*connection)->call(std::move(request), id, reply_by, moved, form);
+    auto reply = co_await (*connection)->call(std::move(request), id, reply_by, moved, suffix);
     // A refused request had no effect, so it goes out again with a new token. So does a read whose token has expired
     // during the wait, which the store answers without bytes. If a young token is refused twice, the caller backs off.
     for (int surprises = 0; reply;) {
@@ -127,7 +127,7 @@ Task<Result<wire::Message>> SegmentPool::call(StreamName stream, SegmentId segme
         }
         MR_CO_TRY(token, co_await tokens_.get(need, closing));
         put_token(*copy, *token);
-        reply = co_await (*connection)->call(*copy, id, reply_by, moved, form);
+        reply = co_await (*connection)->call(*copy, id, reply_by, moved, suffix);
     }
     if (!reply) {
         if (reply.error().is(ErrorCode::kTimedOut) && locations_.in_cluster()) retry.failover_seen();
@@ -142,6 +142,10 @@ Task<Result<wire::Message>> SegmentPool::call(StreamName stream, SegmentId segme
     }
     if (const auto* refused = std::get_if<wire::ErrorMessage>(&*reply)) {
         if (auto limit = limit_refusal(refused->message)) co_return std::move(*limit);
+    }
+    if (const auto* infos = std::get_if<wire::SegmentInfos>(&*reply)) {
+        for (const wire::SegmentInfo& info : infos->segments)
+            locations_.learn(segment_name(stream, SegmentId{info.segment_id}), endpoint);
     }
     co_return std::move(*reply);
 }

@@ -35,8 +35,11 @@ public:
     Task<Result<wire::Message>> call(StreamName stream, SegmentId segment,
                                      std::function<wire::Message(wire::RequestId)> make, Retry& retry,
                                      std::optional<std::chrono::nanoseconds> reply_within,
-                                     Permission permission = Permission::kRead,
-                                     wire::ReadForm form = wire::ReadForm::kEvents);
+                                     Permission permission = Permission::kRead, Bytes suffix = {});
+    // Empty if the next call has to ask the controller.
+    std::optional<Endpoint> known_store(const StreamName& stream, SegmentId segment) const {
+        return locations_.known(stream, segment);
+    }
 
     // The number of connections that have broken, even while idle. A change means that a store may have restarted.
     std::uint64_t broken() const;

@@ -57,9 +57,8 @@ Task<Result<bool>> event_begins_at(ClientCore& client, StreamName stream, Segmen
 
 // kNotFound: no store has the segment. kTruncated: the offset was truncated.
 Task<Result<void>> check_place(ClientCore& client, std::string what, StreamName stream, SegmentId segment,
-                               std::int64_t offset) {
-    SegmentQuestions ask{client};
-    MR_CO_TRY(const wire::StreamSegmentInfo info, co_await ask.info(stream, segment));
+                               std::int64_t offset, Result<wire::StreamSegmentInfo> found) {
+    MR_CO_TRY(const wire::StreamSegmentInfo info, std::move(found));
     MR_CO_TRY_VOID(check_end(what, info, offset));
     if (offset <= info.start_offset || offset == info.write_offset) co_return ok();
     MR_CO_TRY(const bool begins, co_await event_begins_at(client, stream, segment, offset, info));
@@ -134,17 +133,20 @@ Task<Result<Standing>> find_saved_position(ClientCore& client, std::string what,
         if (position.offsets.begin()->first.number() < first) co_return Standing::kEarlierStream;
         co_return fits.error();
     }
-    const std::vector<std::pair<SegmentId, std::int64_t>> places{position.offsets.begin(), position.offsets.end()};
+    std::vector<SegmentId> segments;
+    for (const auto& [segment, offset] : position.offsets) segments.push_back(segment);
+    SegmentQuestions ask{client};
+    MR_CO_TRY(const auto infos, co_await ask.infos(stream, segments));
     std::vector<SegmentId> gone;
     const auto look = [&](std::size_t i) -> Task<Result<void>> {
-        const auto [segment, offset] = places[i];
-        auto checked = co_await check_place(client, what, stream, segment, offset);
+        const SegmentId segment = segments[i];
+        auto checked = co_await check_place(client, what, stream, segment, position.offsets.at(segment), infos[i]);
         if (checked || checked.error().is(ErrorCode::kTruncated)) co_return ok();
         if (!checked.error().is(ErrorCode::kNotFound)) co_return checked;
         gone.push_back(segment);
         co_return ok();
     };
-    MR_CO_TRY_VOID(co_await for_each_at_once(client.runtime.executor, places.size(), look));
+    MR_CO_TRY_VOID(co_await for_each_at_once(client.runtime.executor, segments.size(), look));
     if (gone.empty()) co_return Standing::kFits;
 
     // Fetch this only once, because the position may name thousands of segments.

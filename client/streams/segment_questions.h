@@ -6,7 +6,9 @@
 
 #include <chrono>
 #include <functional>
+#include <map>
 #include <string>
+#include <vector>
 
 #include "client/client_core.h"
 #include "common/wire/messages.h"
@@ -24,6 +26,11 @@ public:
 
     // kNotFound: the store does not have the segment.
     Task<Result<wire::StreamSegmentInfo>> info(StreamName stream, SegmentId segment);
+    // Like info() for each segment, with one request for each store. An error other than kNotFound fails the call.
+    Task<Result<std::vector<Result<wire::StreamSegmentInfo>>>> infos(StreamName stream,
+                                                                     std::vector<SegmentId> segments);
+    // The first step of infos(), from which the client also learns the segments' stores. It may omit any segment.
+    Task<Result<std::map<SegmentId, wire::SegmentInfo>>> ask_stores(StreamName stream, std::vector<SegmentId> segments);
     // Returns wire::kNoAttributeValue if the attribute is not set. kNotFound as above.
     Task<Result<std::int64_t>> attribute(StreamName stream, SegmentId segment, AttributeId attribute);
     // Reads the bytes from `offset` to `end`, which must already be in the segment. kTruncated, kNotFound: the bytes
@@ -40,12 +47,15 @@ public:
                                               std::int64_t wanted);
     // Reads where records() has met kTruncated. `frames` are gaps and whole records before `end`.
     // kTruncated: the records are really gone; with kSparse, only if no kept ones precede them.
+    // With a `filter`, which outlives the call, it reads from the start of any event. If the store then does not
+    // filter, `frames` are like those of records(), and `next` is `offset`.
     struct Sparse {
         Bytes frames;
         std::int64_t next = 0;
     };
     Task<Result<Sparse>> sparse(StreamName stream, SegmentId segment, std::int64_t offset, std::int64_t end,
-                                std::size_t bytes_max, wire::ReadForm form = wire::ReadForm::kSparse);
+                                std::size_t bytes_max, wire::ReadForm form = wire::ReadForm::kSparse,
+                                const wire::RecordFilter* filter = nullptr);
 
     // After kTruncated: the offset that the store has refused, and the one at which the segment goes on.
     struct Gap {
@@ -58,10 +68,9 @@ public:
 private:
     // Sends the request and returns the store's answer to it. `doing` goes into error details.
     Task<Result<wire::Message>> ask(StreamName stream, SegmentId segment, std::string doing,
-                                    std::function<wire::Message(wire::RequestId)> make,
-                                    wire::ReadForm form = wire::ReadForm::kEvents);
+                                    std::function<wire::Message(wire::RequestId)> make, Bytes suffix = {});
     Task<Result<Bytes>> read_once(StreamName stream, SegmentId segment, std::int64_t offset, std::int64_t end,
-                                  wire::ReadForm form);
+                                  Bytes suffix);
 
     Clock& clock_;
     SegmentPool& pool_;

@@ -135,13 +135,13 @@ Task<Result<std::string>> StreamAdmin::topic_name(StreamName stream) {
 
 Task<Result<std::vector<wire::StreamSegmentInfo>>> StreamAdmin::segment_infos(StreamName stream,
                                                                               std::vector<SegmentId> segments) {
-    std::vector<wire::StreamSegmentInfo> infos(segments.size());
     SegmentQuestions questions{client_};
-    const auto ask = [&](std::size_t i) -> Task<Result<void>> {
-        MR_CO_TRY(infos[i], co_await questions.info(stream, segments[i]));
-        co_return ok();
-    };
-    MR_CO_TRY_VOID(co_await for_each_at_once(client_.runtime.executor, segments.size(), ask));
+    MR_CO_TRY(auto found, co_await questions.infos(std::move(stream), std::move(segments)));
+    std::vector<wire::StreamSegmentInfo> infos;
+    for (Result<wire::StreamSegmentInfo>& info : found) {
+        if (!info) co_return info.error();
+        infos.push_back(std::move(*info));
+    }
     co_return infos;
 }
 

@@ -32,8 +32,9 @@ Task<Result<StreamStorage>> StreamAdmin::storage(StreamName stream) {
     for (const SegmentId segment : segments)
         newest[container_of(segment_name(stream, segment), static_cast<std::uint32_t>(containers))] = segment;
     storage.containers = std::ssize(newest);
-    const auto add = [&](SegmentId segment) -> Task<Result<void>> {
-        MR_CO_TRY(const wire::StreamSegmentInfo info, co_await questions.info(stream, segment));
+    MR_CO_TRY(const auto infos, co_await questions.infos(stream, segments));
+    const auto add = [&](SegmentId segment, Result<wire::StreamSegmentInfo> found) -> Task<Result<void>> {
+        MR_CO_TRY(const wire::StreamSegmentInfo info, std::move(found));
         storage.live_bytes += info.write_offset - info.start_offset;
         if (info.start_offset > 0) {
             MR_CO_TRY(const std::int64_t cleaned, co_await figure(segment, StoredFigure::kCleanedBytes));
@@ -53,7 +54,7 @@ Task<Result<StreamStorage>> StreamAdmin::storage(StreamName stream) {
         co_return ok();
     };
     const auto add_if_present = [&](std::size_t i) -> Task<Result<void>> {
-        const Result<void> added = co_await add(segments[i]);
+        const Result<void> added = co_await add(segments[i], infos[i]);
         if (added || added.error().is(ErrorCode::kNotFound)) co_return ok();
         co_return added;
     };

@@ -34,13 +34,19 @@ WriterId with_hash_tag(WriterId id) {
     return id;
 }
 
-double KeyRouting::position_of(ByteView key) const {
-    const double position = record_key_position(key);
-    if (!has_kafka_hash()) return position;
-    const KeyRange& keys = partitions[(kafka_key_hash(key) & INT32_MAX) % partitions.size()];
+std::size_t kafka_partition_of(ByteView key, std::size_t partitions) {
+    return (kafka_key_hash(key) & INT32_MAX) % partitions;
+}
+
+double position_in_partition(ByteView key, const KeyRange& partition) {
     // A position on a bound could count for the neighbour.
-    return std::max(std::min(fold_position(position, keys), std::nextafter(keys.high, 0.0)),
-                    std::nextafter(keys.low, 1.0));
+    return std::max(std::min(fold_position(record_key_position(key), partition), std::nextafter(partition.high, 0.0)),
+                    std::nextafter(partition.low, 1.0));
+}
+
+double KeyRouting::position_of(ByteView key) const {
+    if (!has_kafka_hash()) return record_key_position(key);
+    return position_in_partition(key, partitions[kafka_partition_of(key, partitions.size())]);
 }
 
 }  // namespace millrace

@@ -15,6 +15,9 @@ namespace millrace {
 
 // MurmurHash2 of 32 bits, with the seed of Kafka's Java producer.
 std::uint32_t kafka_key_hash(ByteView key);
+std::size_t kafka_partition_of(ByteView key, std::size_t partitions);
+// The position of a key that Kafka's hash sends to this partition. It lies strictly inside.
+double position_in_partition(ByteView key, const KeyRange& partition);
 // Moves a position into the range by a multiple of its width.
 double fold_position(double position, const KeyRange& keys);
 

@@ -3,7 +3,7 @@
 # wire: the frames between clients and segment stores: encode, decode, appends out of blocks; no sockets.
 millrace_library(wire NO_PCH
   SOURCES any_message.cc append_assembler.cc decode.cc describe.cc encode.cc event.cc frame.cc
-    partition_copies.cc partitions.cc records.cc transaction_steps.cc utf.cc
+    partition_copies.cc partitions.cc record_filter.cc records.cc segment_list.cc transaction_steps.cc utf.cc
   USES base model)
 add_subdirectory(testing)
 millrace_test(wire

@@ -2,6 +2,7 @@
 #include <memory>
 #include <utility>
 
+#include "common/base/binary.h"
 #include "common/wire/messages.h"
 
 namespace millrace::wire {
@@ -45,6 +46,13 @@ const RequestId* request_id_in(const Message& message) {
 }
 
 RequestId* request_id_in(Message& message) { return const_cast<RequestId*>(request_id_in(std::as_const(message))); }
+
+void encode_with_suffix(const Message& message, ByteView suffix, ByteBuffer& out) {
+    const std::size_t begin = out.size();
+    encode(message, out);
+    out.append(suffix);
+    BigEndianWriter{out}.patch_u32(begin + 4, static_cast<std::uint32_t>(out.size() - begin - kFrameHeaderBytes));
+}
 
 std::string* token_in(Message& message) {
     return std::visit(

@@ -87,6 +87,7 @@ enum class Sender : std::uint8_t {
     X(MergeSegmentsBatch, 90, kClient)      \
     X(SegmentsBatchMerged, 91, kServer)     \
     X(KeepAlive, 100, kBoth)                \
+    X(SegmentInfos, 240, kServer)           \
     X(ChangeTable, 230, kClient)            \
     X(TableChanged, 231, kServer)
 

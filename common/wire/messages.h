@@ -92,6 +92,8 @@ Result<M> decode_as(ByteView payload, const Bytes& memory);
 // are cut after the last character that fits; invalid UTF-8 is sent as U+FFFD.
 // REQUIRES: a payload of at most kMaxSentPayload.
 void encode(const Message& message, ByteBuffer& out);
+// Puts `suffix` behind the fields. A peer that does not know it ignores it.
+void encode_with_suffix(const Message& message, ByteView suffix, ByteBuffer& out);
 // Encodes a known type directly, without the variant.
 template <MessageType T>
 void encode(const T& message, ByteBuffer& out);

@@ -19,7 +19,7 @@ namespace millrace::wire {
 namespace {
 
 // The structs that occur only as elements of a list.
-#define MR_WIRE_ELEMENTS(X) X(AttributeUpdate) X(MergedSegment) X(StorageChunk) X(TableEntry) X(TableKey)
+#define MR_WIRE_ELEMENTS(X) X(AttributeUpdate) X(MergedSegment) X(SegmentInfo) X(StorageChunk) X(TableEntry) X(TableKey)
 
 std::string page_type(std::int8_t) { return "i8"; }
 std::string page_type(std::int32_t) { return "i32"; }

@@ -6,8 +6,6 @@
 #include "common/base/binary.h"
 #include "common/base/error_reasons.h"
 #include "common/wire/event.h"
-#include "common/wire/frame.h"
-#include "common/wire/messages.h"
 
 namespace millrace::wire {
 namespace {
@@ -30,24 +28,37 @@ std::uint32_t length_of(const NullableText& text) {
     return text ? static_cast<std::uint32_t>(text->size()) : kNullLength;
 }
 
+// Returns whether the read asks for records. `in` is then behind the five bytes that say so.
+bool pass_records_suffix(BigEndianReader& in) {
+    in.bytes(std::size_t{in.u16()} + 8 + 4);  // the segment, the offset and the length
+    in.bytes(std::size_t{in.u16()} + 8);      // the token and the request id
+    return as_text(in.bytes(kRecordsSuffix.size())) == kRecordsSuffix;
+}
+
 }  // namespace
 
-void encode_read_records(const ReadSegment& message, ByteBuffer& out, ReadForm form) {
-    const std::size_t begin = out.size();
-    encode(message, out);
+Bytes read_suffix(ReadForm form, const RecordFilter* filter) {
+    if (form == ReadForm::kEvents) return {};
+    ByteBuffer out;
     out.append(as_bytes(kRecordsSuffix));
-    if (takes_gaps(form)) BigEndianWriter{out}.u8(1);
-    if (form == ReadForm::kStrict) BigEndianWriter{out}.u8(1);
-    BigEndianWriter{out}.patch_u32(begin + 4, static_cast<std::uint32_t>(out.size() - begin - kFrameHeaderBytes));
+    if (filter != nullptr || takes_gaps(form)) BigEndianWriter{out}.u8(takes_gaps(form) ? 1 : 0);
+    if (filter != nullptr || form == ReadForm::kStrict) BigEndianWriter{out}.u8(form == ReadForm::kStrict ? 1 : 0);
+    if (filter != nullptr) filter->encode(out);
+    return Bytes{std::move(out)};
 }
 
 ReadForm form_of_read(ByteView payload) {
     BigEndianReader in{payload};
-    in.bytes(std::size_t{in.u16()} + 8 + 4);  // the segment, the offset and the length
-    in.bytes(std::size_t{in.u16()} + 8);      // the token and the request id
-    if (as_text(in.bytes(kRecordsSuffix.size())) != kRecordsSuffix) return ReadForm::kEvents;
+    if (!pass_records_suffix(in)) return ReadForm::kEvents;
     if (in.u8() != 1) return ReadForm::kRecords;
     return in.u8() == 1 ? ReadForm::kStrict : ReadForm::kSparse;
+}
+
+std::optional<RecordFilter> filter_of_read(ByteView payload) {
+    BigEndianReader in{payload};
+    if (!pass_records_suffix(in)) return std::nullopt;
+    in.bytes(2);  // the form
+    return RecordFilter::decode(in.rest());
 }
 
 void put_gap(std::int64_t positions, ByteBuffer& out) {

@@ -12,6 +12,7 @@
 #include "common/base/bytes.h"
 #include "common/base/result.h"
 #include "common/wire/messages/reads.h"
+#include "common/wire/record_filter.h"
 
 namespace millrace::wire {
 
@@ -21,10 +22,11 @@ namespace millrace::wire {
 enum class ReadForm : std::uint8_t { kEvents, kRecords, kSparse, kStrict };
 constexpr bool takes_gaps(ReadForm form) { return form >= ReadForm::kSparse; }
 
-// Appends a whole ReadSegment frame with the suffix that asks for records. A server without topics ignores the suffix.
-void encode_read_records(const ReadSegment& message, ByteBuffer& out, ReadForm form = ReadForm::kRecords);
+// The suffix of a ReadSegment frame that asks for this form. Only a reader between two records may send a filter.
+Bytes read_suffix(ReadForm form, const RecordFilter* filter = nullptr);
 // `payload` is that of a ReadSegment frame, and may be malformed.
 ReadForm form_of_read(ByteView payload);
+std::optional<RecordFilter> filter_of_read(ByteView payload);
 
 inline constexpr std::int32_t kRecordType = 1;
 // Type, length, version, timestamp, the lengths of key and value, and the number of headers.

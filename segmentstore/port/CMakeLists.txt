@@ -4,7 +4,7 @@
 millrace_library(port
   SOURCES answers.cc connection_access.cc data_port.cc first_uses.cc handler.cc late_answers.cc replies.cc reply_queue.cc
     requests.cc segment_merges.cc segment_reads.cc segment_requests.cc segment_writers.cc session.cc session_appends.cc
-    session_late.cc session_permits.cc session_steps.cc signed_tokens.cc
+    session_infos.cc session_late.cc session_permits.cc session_steps.cc signed_tokens.cc
     table_requests.cc topic_requests.cc unsupported.cc
   USES store tables topics container limits auth runtime transport wire telemetry model base)
 millrace_test(segmentstore

@@ -198,7 +198,7 @@ void Handler::serve(M& message, const Request& request, const char* refusal) {
     if constexpr (std::is_constructible_v<tables::Request, M>)
         tables_.on(std::move(message), permit);
     else if constexpr (std::is_same_v<M, wire::ReadSegment>)
-        reads_.on(std::move(message), permit, request.form);
+        reads_.on(std::move(message), permit, request.form, request.filter);
     else if constexpr (std::is_same_v<M, wire::DeleteSegment>)
         segments_.on(std::move(message), permit);
     else if constexpr (std::is_same_v<M, wire::GetSegmentAttribute>)

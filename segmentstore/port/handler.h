@@ -47,6 +47,8 @@ public:
     // Holds a request until its container can take it.
     void take(Request request);
     void take(PartitionRequest request);
+    // Holds nothing. Defined in session_infos.cc.
+    void take(InfoRequest request);
     SegmentWriters& writers() { return writers_; }
     void answer_expired_reads() override { reads_.answer_expired(shared_.runtime.clock.now()); }
 
@@ -74,6 +76,8 @@ private:
     // Refuses a creation that a deletion may have overtaken. Returns true if it refused.
     bool refuse_outdated(const Asked& asked, wire::CreationTicket ticket, bool creates);
     void get_attribute(wire::GetSegmentAttribute message, const Permit& permit);
+    // `request` outlives the call.
+    Task<std::vector<wire::SegmentInfo>> find_infos(const InfoRequest& request);
 
     SessionShared& shared_;
     Outlet& outlet_;

@@ -5,11 +5,15 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 #include <type_traits>
+#include <vector>
 
 #include "common/model/ids.h"
+#include "common/model/segment_name.h"
 #include "common/wire/append_assembler.h"
 #include "common/wire/creation_ticket.h"
 #include "common/wire/messages.h"
@@ -44,6 +48,16 @@ struct Request {
     wire::Message message;
     wire::ReadForm form = wire::ReadForm::kEvents;  // of a read
     wire::CreationTicket ticket{};
+    std::shared_ptr<const wire::RecordFilter> filter{};  // of a read; may be null
+};
+
+// One container's part of a GetStreamSegmentInfo that lists many segments.
+struct InfoRequest {
+    ContainerId place;
+    std::size_t bytes = 0;
+    StreamName stream;
+    std::vector<SegmentId> segments;
+    std::function<void(const std::vector<wire::SegmentInfo>&)> add;  // takes the answers, on the session's loop
 };
 
 // The most bytes that the reply to a read may have.

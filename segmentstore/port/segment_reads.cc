@@ -42,16 +42,15 @@ std::size_t size_of(const container::ReadOutcome& outcome) {
     return bytes;
 }
 
-void SegmentReads::on(wire::ReadSegment message, const Permit& permit, wire::ReadForm form) {
+void SegmentReads::on(wire::ReadSegment message, const Permit& permit, wire::ReadForm form,
+                      std::shared_ptr<const wire::RecordFilter> filter) {
     if (replies_.refuse_non_stream(message.segment, message.request_id)) return;
-    read(shared_.container_for(message.segment), {message.request_id, message.segment, message.offset},
-         read_limit(message, permit), permit, form);
-}
-
-void SegmentReads::read(const ContainerHandle& container, const Asked& asked, std::size_t limit, const Permit& permit,
-                        wire::ReadForm form) {
+    const ContainerHandle& container = shared_.container_for(message.segment);
+    const Asked asked{message.request_id, message.segment, message.offset};
+    const std::size_t limit = read_limit(message, permit);
     container::ReadCursor cursor = container->open_read(asked.segment, asked.offset);
-    const bool at_once = !cursor.found() || (readable_.empty() && outlet_.has_drained(kReadBelowQueued));
+    if (!cursor.found() || !cursor.is_in_topic()) filter.reset();
+    const bool at_once = !cursor.found() || (!filter && readable_.empty() && outlet_.has_drained(kReadBelowQueued));
     container::ReadOutcome outcome;
     std::size_t charged = limit;
     if (at_once) {
@@ -64,7 +63,8 @@ void SegmentReads::read(const ContainerHandle& container, const Asked& asked, st
     Read& read = readable_.emplace_back(*this, container, std::move(cursor), limit, asked.request);
     read.form = form;
     read.place = std::prev(readable_.end());
-    if (permit.expires() || permit.tenant) read.terms = std::make_unique<Terms>(permit, charged);
+    if (permit.expires() || permit.tenant || filter)
+        read.terms = std::make_unique<Terms>(permit, charged, std::move(filter));
     count_.fetch_add(1, std::memory_order_relaxed);
     ++shared_.waiting_reads;
     shared_.metrics.waiting_reads.add(1);
@@ -124,7 +124,21 @@ bool SegmentReads::answer(const Read& read, container::ReadOutcome& outcome) {
     }
     skip_accepted_loss(read.form, outcome);
     if (read.terms) settle(read.terms->permit, read.terms->charged, outcome);
+    if (read.terms && read.terms->filter && outcome.status == container::ReadStatus::kData) apply_filter(read, outcome);
     return answer_read(read.container, {read.request, read.cursor.segment(), read.cursor.offset()}, outcome);
+}
+
+void SegmentReads::apply_filter(const Read& read, container::ReadOutcome& outcome) {
+    const Bytes all = joined(outcome);
+    filtered_bytes_ += all.size();
+    std::optional<wire::RecordFilter::Reply> reply = read.terms->filter->apply(all.view());
+    if (!reply) return;
+    const topics::EventPosition begin{read.cursor.offset()};
+    if (reply->positions != reply->scanned)
+        shared_.topic_reads.redirect(*read.container, read.cursor.state(), begin, begin + reply->scanned,
+                                     begin + reply->positions);
+    outcome.data = Bytes{std::move(reply->frames)};
+    outcome.more.clear();
 }
 
 bool SegmentReads::answer_read(const ContainerHandle& container, const Asked& asked, container::ReadOutcome& outcome) {
@@ -204,6 +218,12 @@ Task<void> SegmentReads::answer_readable() {
     while (!readable_.empty() && !outlet_.over()) {
         if (!outlet_.has_drained(kReadBelowQueued)) {
             if (!co_await outlet_.drained(kReadBelowQueued)) break;
+            continue;
+        }
+        // Filtered replies do not fill the send queue, so nothing else would pause this loop.
+        if (filtered_bytes_ > kReadBelowQueued) {
+            filtered_bytes_ = 0;
+            co_await yield();
             continue;
         }
         Read& read = readable_.front();

@@ -42,7 +42,9 @@ public:
         : shared_{shared}, outlet_{outlet}, replies_{replies}, gate_{gate} {}
 
     // Answers at once if it can. REQUIRES: the permit's tenant, if any, was charged for read_limit() bytes.
-    void on(wire::ReadSegment message, const Permit& permit, wire::ReadForm form);
+    // It pays for the records that a filter drops too.
+    void on(wire::ReadSegment message, const Permit& permit, wire::ReadForm form,
+            std::shared_ptr<const wire::RecordFilter> filter);
 
     // Gives an empty answer to each waiting read whose token has expired.
     void answer_expired(MonotonicTime now);
@@ -63,6 +65,7 @@ private:
     struct Terms {
         Permit permit;
         std::size_t charged = 0;
+        std::shared_ptr<const wire::RecordFilter> filter;
     };
     struct Read final : container::WaitingReader {
         Read(SegmentReads& its_reads, ContainerHandle its_container, container::ReadCursor its_cursor,
@@ -81,13 +84,11 @@ private:
         std::size_t limit;
         wire::RequestId request;
         std::list<Read>::iterator place;
-        std::unique_ptr<Terms> terms;  // null without security and limits
+        std::unique_ptr<Terms> terms;  // null without security, limits and a filter
         bool waited_in_topic = false;
         wire::ReadForm form = wire::ReadForm::kEvents;
     };
 
-    void read(const ContainerHandle& container, const Asked& asked, std::size_t limit, const Permit& permit,
-              wire::ReadForm form);
     // Reads what the cache has. On a topic's segment, the cursor's offset is an event position. With a `waker`, it also
     // reads long-term storage, and may leave the waker waiting for a load.
     container::ReadOutcome read_cached(container::Container& container, container::ReadCursor& cursor,
@@ -95,6 +96,7 @@ private:
     // Moves a read from readable_ to waiting_ or uncached_.
     void put_by(Read& read, container::ReadStatus status);
     bool answer(const Read& read, container::ReadOutcome& outcome);
+    void apply_filter(const Read& read, container::ReadOutcome& outcome);
     // Returns false, without answering, for kNotYet and kNotCached.
     bool answer_read(const ContainerHandle& container, const Asked& asked, container::ReadOutcome& outcome);
     void send_read_data(const Asked& asked, container::ReadOutcome& outcome);
@@ -117,6 +119,7 @@ private:
     std::list<Read> loading_;
     std::atomic<std::size_t> count_{0};  // of the reads in all lists
     std::size_t loading_bytes_ = 0;
+    std::size_t filtered_bytes_ = 0;  // since the loop's other work has had a turn
     Signal loaded_;
     bool answering_ = false;
     bool reading_back_ = false;

@@ -10,6 +10,7 @@
 #include "common/base/error_reasons.h"
 #include "common/telemetry/stray_clients.h"
 #include "common/transport/hello.h"
+#include "common/wire/segment_list.h"
 #include "segmentstore/port/access.h"
 #include "segmentstore/port/unsupported.h"
 
@@ -198,7 +199,17 @@ Session::Next Session::handle(const transport::FrameView& frame, const Bytes& me
         return admit_for_partition(wire::decode_update_partition(frame.payload));
     if (frame.type == wire::FrameType::kReadSegment) {
         MR_TRY(wire::ReadSegment read, wire::decode_as<wire::ReadSegment>(frame.payload, memory));
-        return admit(std::move(read), wire::form_of_read(frame.payload));
+        std::optional<wire::RecordFilter> filter = wire::filter_of_read(frame.payload);
+        return admit(std::move(read), wire::form_of_read(frame.payload), {},
+                     filter ? std::make_shared<const wire::RecordFilter>(std::move(*filter)) : nullptr);
+    }
+    if (frame.type == wire::FrameType::kGetStreamSegmentInfo) {
+        MR_TRY(auto question, wire::decode_as<wire::GetStreamSegmentInfo>(frame.payload, memory));
+        const std::vector<SegmentId> segments = wire::segment_list_in(frame.payload);
+        if (segments.empty()) return admit(std::move(question));
+        MR_TRY(const ParsedSegmentName name, parse_segment_name(question.segment));
+        admit_infos(question, name.stream, segments);
+        return ok();
     }
     if (frame.type == wire::CopyBatches::kType) return admit_for_partition(wire::decode_copy_batches(frame.payload));
     if (frame.type == wire::TransactionSteps::kType) return admit_steps(frame.payload);
@@ -231,6 +242,8 @@ std::span<const std::string> sources_of(const M&) {
 std::span<const std::string> sources_of(const wire::MergeSegments& message) { return {&message.source, 1}; }
 std::span<const std::string> sources_of(const wire::MergeSegmentsBatch& message) { return message.sources; }
 
+constexpr std::size_t kFilterBytesMax = 1024;
+
 // The memory that a held request takes beyond its struct, its segment's name and its token.
 template <class M>
 std::size_t extra_bytes(const M& message) {
@@ -249,7 +262,8 @@ std::size_t extra_bytes(const wire::MergeSegmentsBatch& message) {
 
 template <class M>
 Session::Next Session::admit(M message, [[maybe_unused]] wire::ReadForm form,
-                             [[maybe_unused]] wire::CreationTicket ticket) {
+                             [[maybe_unused]] wire::CreationTicket ticket,
+                             [[maybe_unused]] std::shared_ptr<const wire::RecordFilter> filter) {
     constexpr Access access = access_of(M::kType);
     if constexpr (kIsSegmentRequest<M>) {
         static_assert(access.permission != Permission::kNone);
@@ -275,9 +289,9 @@ Session::Next Session::admit(M message, [[maybe_unused]] wire::ReadForm form,
                 cost.written = tables::data_bytes(message);
         }
         const ContainerId place = shared_.containers.container_of(segment);
-        const std::size_t bytes =
-            sizeof(Request) + segment.size() + message.delegation_token.size() + extra_bytes(message);
-        submit({M::kType, place, bytes, *permit, std::move(message), form, ticket}, cost);
+        const std::size_t bytes = sizeof(Request) + segment.size() + message.delegation_token.size() +
+                                  extra_bytes(message) + (filter ? kFilterBytesMax : 0);
+        submit({M::kType, place, bytes, *permit, std::move(message), form, ticket, std::move(filter)}, cost);
         return ok();
     } else {
         // Requests about the whole store are not offered. They would need a check of their own here.

@@ -62,7 +62,8 @@ private:
     Next handle(const transport::FrameView& frame, const Bytes& memory);
     // Passes a message on if the sender has permission (access.h), and refuses it otherwise.
     template <class M>
-    Next admit(M message, wire::ReadForm form = wire::ReadForm::kEvents, wire::CreationTicket ticket = {});
+    Next admit(M message, wire::ReadForm form = wire::ReadForm::kEvents, wire::CreationTicket ticket = {},
+               std::shared_ptr<const wire::RecordFilter> filter = nullptr);
     template <class M>
     Next decode_and_admit(const transport::FrameView& frame, const Bytes& memory);
     template <class M>
@@ -105,6 +106,10 @@ private:
     // Returns false if it has refused the set-up.
     bool permit_writer(SessionWriter& writer, const wire::SetupAppend& message);
     void refuse_request(const Asked& asked, const Error& error) override;
+
+    // Defined in session_infos.cc.
+    void admit_infos(const wire::GetStreamSegmentInfo& message, const StreamName& stream,
+                     const std::vector<SegmentId>& segments);
 
     // Defined in session_steps.cc.
     Next admit_steps(ByteView payload);

@@ -54,7 +54,7 @@ protected:
 TEST_F(SessionTopicsTest, AnswersReadRecordsAlsoAfterAWait) {
     create_topic();
     ByteBuffer request;
-    wire::encode_read_records(read(0), request);
+    wire::encode_with_suffix(read(0), wire::read_suffix(wire::ReadForm::kRecords).view(), request);
     client_.peer->arrive(request.view());
     EXPECT_TRUE(taken(client_).empty());
     produce(records_);

@@ -437,6 +437,16 @@ Task<ReadOutcome> EventReads::read_back(ContainerHandle container, SegmentHandle
     co_return outcome_with(ReadStatus::kData);
 }
 
+void EventReads::redirect(const container::Container& container, const SegmentHandle& segment, EventPosition begin,
+                          EventPosition end, EventPosition next) {
+    // A reader that has begun inside a value can cause any `next`, and other readers share the places.
+    if (next - end > static_cast<std::int64_t>(kLargeBytesMax)) return;
+    const container::SegmentKey holder = holder_of(container, segment, begin)->key;
+    const std::optional<Spot> spot = places_.find({container.id(), holder, end.number()});
+    if (spot && next >= spot->place.event + spot->commit.skipped)
+        places_.remember({container.id(), holder, next.number()}, {spot->place, 0, spot->commit});
+}
+
 void EventReads::wait_readable(container::Container& container, const SegmentHandle& segment,
                                container::WaitingReader& reader) {
     container::ReadCursor end = cursor_at(segment, frames_of(*segment).end.stored);

@@ -26,6 +26,10 @@ public:
                                     container::WaitingReader* waker = nullptr);
     Task<container::ReadOutcome> read_back(ContainerHandle container, SegmentHandle segment, EventPosition position,
                                            std::size_t length, ReadForm form = ReadForm::kEvents);
+    // The reply that a read from `begin` has just got ends at `end`, but the reader goes on at `next`: at the start or
+    // the end of the record that the reply has cut. This spares the next read a lookup.
+    void redirect(const container::Container& container, const SegmentHandle& segment, EventPosition begin,
+                  EventPosition end, EventPosition next);
     // A wake-up does not promise an event, because the segment also grows by stamps and indexes.
     static void wait_readable(container::Container& container, const SegmentHandle& segment,
                               container::WaitingReader& reader);

@@ -9,7 +9,6 @@
 #include "client/reader/run_cutter.h"
 #include "client/streams/histories.h"
 #include "client/streams/saved_position.h"
-#include "client/streams/segment_questions.h"
 #include "client/streams/stream_admin.h"
 #include "common/base/text.h"
 #include "common/model/stored_attributes.h"
@@ -33,6 +32,10 @@ constexpr std::int64_t kLapBytes = 64 * 1024 * 1024;
 constexpr std::int64_t kYear2200Ms = 7'258'118'400'000;
 
 bool was_removed(const Error& error) { return error.is(ErrorCode::kNotFound) || error.is(ErrorCode::kTruncated); }
+
+std::int64_t end_of_event(const StoredEvent& event) {
+    return event.offset + static_cast<std::int64_t>(wire::kEventHeaderBytes + event.size);
+}
 
 // Keeps about `bytes_max` of the events, in memory of their own. A larger head must be loaded again.
 void unpin(std::vector<StoredEvent>& events, std::size_t bytes_max) {
@@ -126,7 +129,9 @@ Task<Result<void>> Cursor::look_at_start() {
         reading_[segment];
     }
     graph_.emplace(first);
-    const auto look_at = [&](std::size_t i) { return look(first[i]); };
+    client::SegmentQuestions questions{client_};
+    MR_CO_TRY(const auto infos, co_await questions.infos(position_.stream, first));
+    const auto look_at = [&](std::size_t i) { return look(first[i], infos[i]); };
     co_return co_await for_each_at_once(client_.runtime.executor, first.size(), look_at, kLooksAtOnce);
 }
 
@@ -169,9 +174,8 @@ Task<Result<std::int64_t>> Cursor::first_wanted(SegmentId segment) {
                                            RecordLookup{RecordLookup::kPosition, first_record}.attribute());
 }
 
-Task<Result<void>> Cursor::look(SegmentId segment) {
+Task<Result<void>> Cursor::look(SegmentId segment, Result<wire::StreamSegmentInfo> info) {
     client::SegmentQuestions questions{client_};
-    const Result<wire::StreamSegmentInfo> info = co_await questions.info(position_.stream, segment);
     if (info && partition && position_.offsets.at(segment) < info->write_offset) {
         MR_CO_TRY(const std::int64_t wanted, co_await first_wanted(segment));
         position_.offsets.at(segment) = std::clamp(wanted, position_.offsets.at(segment), info->write_offset);
@@ -216,13 +220,25 @@ bool Cursor::has_work() const {
 
 Task<Result<std::vector<StoredEvent>>> Cursor::read(SegmentId segment, std::size_t events_max, std::size_t bytes_max) {
     Reading& reading = reading_.at(segment);
-    if (!reading.end) MR_CO_TRY_VOID(co_await look(segment));
+    client::SegmentQuestions questions{client_};
+    if (!reading.end) {
+        Result<wire::StreamSegmentInfo> info = co_await questions.info(position_.stream, segment);
+        MR_CO_TRY_VOID(co_await look(segment, std::move(info)));
+    }
     const std::int64_t begin = position_.offsets.at(segment);
     const auto unread = static_cast<std::size_t>(*reading.end - begin);
     std::vector<StoredEvent> events;
     if (unread == 0) co_return events;
-    const std::size_t size = std::min({unread, bytes_max, std::max(kWindowBytesMin, events_max * usual_event_bytes_)});
-    client::SegmentQuestions questions{client_};
+    const std::size_t needed = filter ? bytes_max : std::max(kWindowBytesMin, events_max * usual_event_bytes_);
+    const std::size_t size = std::min({unread, bytes_max, needed});
+    if (filter) {
+        client::SegmentQuestions own{client_};
+        const auto sparse = co_await own.sparse(position_.stream, segment, begin, *reading.end, size,
+                                                wire::ReadForm::kStrict, &*filter);
+        if (!sparse && !was_removed(sparse.error())) co_return sparse.error();
+        if (sparse) events = events_in_sparse(segment, *sparse, events_max, size);
+        if (sparse && (!events.empty() || sparse->frames.empty())) co_return events;
+    }
     auto bytes =
         co_await questions.records(position_.stream, segment, begin, begin + static_cast<std::int64_t>(size), size);
     // An accepted loss is a gap in the middle of a segment, and the events before it remain.
@@ -231,11 +247,7 @@ Task<Result<std::vector<StoredEvent>>> Cursor::read(SegmentId segment, std::size
     if (!bytes && bytes.error().is(ErrorCode::kTruncated) && questions.gap().from == begin) {
         const auto sparse =
             co_await questions.sparse(position_.stream, segment, begin, *reading.end, size, wire::ReadForm::kStrict);
-        if (sparse) {
-            bytes_read_ += sparse->frames.size();
-            if (sparse->frames.empty()) position_.offsets.at(segment) = sparse->next;
-            co_return events_in_window(sparse->frames, segment, begin, *reading.end, events_max, true);
-        }
+        if (sparse) co_return events_in_sparse(segment, *sparse, events_max, size);
         bytes = sparse.error();
     }
     if (!bytes) {
@@ -257,6 +269,19 @@ Task<Result<std::vector<StoredEvent>>> Cursor::read(SegmentId segment, std::size
                     "no event begins at offset " + std::to_string(begin) + " of segment " +
                         segment_name(position_.stream, segment) +
                         ": this is a byte stream, or the server was restored from an older copy"};
+}
+
+std::vector<StoredEvent> Cursor::events_in_sparse(SegmentId segment, const client::SegmentQuestions::Sparse& sparse,
+                                                  std::size_t events_max, std::size_t size) {
+    Reading& reading = reading_.at(segment);
+    std::int64_t& offset = position_.offsets.at(segment);
+    bytes_read_ += std::max(sparse.frames.size(), filter ? size : 0);
+    std::vector<StoredEvent> events = events_in_window(sparse.frames, segment, offset, *reading.end, events_max, true);
+    if (sparse.frames.empty()) offset = sparse.next;
+    if (events.empty() || !filter) return events;
+    if (events.size() < events_max && sparse.next > offset) reading.gap = {end_of_event(events.back()), sparse.next};
+    if (sparse.frames.size() > 2 * size + kWindowExcessBytes) unpin(events, size);
+    return events;
 }
 
 // A round waits for all its segments, and the stores cannot hold an extent of long-term storage for any number of
@@ -366,8 +391,8 @@ Task<Result<bool>> Cursor::fill(StoredEvent& event, std::size_t bytes) {
 }
 
 void Cursor::take(const StoredEvent& event) {
-    position_.offsets.at(event.segment) =
-        event.offset + static_cast<std::int64_t>(wire::kEventHeaderBytes + event.size);
+    const auto [from, to] = reading_.at(event.segment).gap;
+    position_.offsets.at(event.segment) = end_of_event(event) == from ? to : end_of_event(event);
 }
 
 void Cursor::watch() {

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "client/reader/segment_graph.h"
+#include "client/streams/segment_questions.h"
 #include "millrace/event_reader.h"
 #include "server/events/event_json.h"
 #include "server/events/tails.h"
@@ -40,6 +41,8 @@ public:
     // Likewise for the other partitions of a topic, and for most records before Kafka's offset `first_record`.
     std::optional<std::int64_t> partition;
     std::int64_t first_record = 0;
+    // If set, the position passes most records of other keys, which the stores do not send.
+    std::optional<wire::RecordFilter> filter;
 
     // Returns some of the next events, from the segments in turns. It may return none even if has_work().
     // Call take() for any number of the first ones; the next peek() returns the others again.
@@ -54,7 +57,7 @@ public:
     bool has_work() const;
     // The stream is sealed and has no more events.
     bool ended() const { return graph_->finished(); }
-    // The bytes that peek() has read from the stores since the last call.
+    // The bytes that peek() has made the stores read since the last call.
     std::size_t take_bytes_read() { return std::exchange(bytes_read_, 0); }
     // Whether the position has jumped over a truncation since the last call.
     bool take_truncated() { return std::exchange(truncated_, false); }
@@ -69,17 +72,20 @@ private:
         bool sealed = false;
         bool gone = false;
         std::shared_ptr<Tails::Watchers> watchers;
+        std::pair<std::int64_t, std::int64_t> gap{};  // behind the last record of a filtered read
     };
 
     void on_change(SegmentId segment, const Result<wire::StreamSegmentInfo>& info) override;
     Task<Result<void>> find_start(std::string from);
     Task<Result<void>> look_at_start();
-    Task<Result<void>> look(SegmentId segment);
+    Task<Result<void>> look(SegmentId segment, Result<wire::StreamSegmentInfo> info);
     Task<Result<std::int64_t>> first_wanted(SegmentId segment);
     Result<void> learn(SegmentId segment, const Result<wire::StreamSegmentInfo>& info);
     bool is_idle(SegmentId segment) const;
     std::vector<SegmentId> take_round(std::size_t segments_max);
     Task<Result<std::vector<StoredEvent>>> read(SegmentId segment, std::size_t events_max, std::size_t bytes_max);
+    std::vector<StoredEvent> events_in_sparse(SegmentId segment, const client::SegmentQuestions::Sparse& sparse,
+                                              std::size_t events_max, std::size_t size);
     Task<Result<void>> leave(SegmentId segment);
 
     client::ClientCore& client_;

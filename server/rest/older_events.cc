@@ -6,11 +6,13 @@
 // the named segments also before that offset. So it names few segments, even of a wide stream with a long history.
 #include <algorithm>
 #include <deque>
+#include <iterator>
 #include <tuple>
 
 #include "client/streams/segment_questions.h"
 #include "client/writer/topic_check.h"
 #include "common/base/text.h"
+#include "common/model/stored_attributes.h"
 #include "common/runtime/at_once.h"
 #include "common/wire/event.h"
 #include "server/events/cursor.h"
@@ -28,6 +30,8 @@ namespace {
 constexpr std::size_t kMergedSegmentsMax = 16'384;
 // A filter gets the heads of so many records at a time, unless they are large.
 constexpr std::size_t kFilteredHeadsMax = 8192;
+// A store searches so many positions for a key in one step.
+constexpr std::int64_t kKeyWindowBytes = 2 * 1024 * 1024;
 constexpr std::int64_t kEndOfSeconds = std::int64_t{1} << 40;
 
 class BackwardPage {
@@ -45,9 +49,11 @@ public:
         if (choice_.segment) std::erase_if(ids, [this](SegmentId id) { return id != *choice_.segment; });
         std::ranges::sort(ids, std::greater{});
         skipped_ = ids.size() - std::min(ids.size(), kMergedSegmentsMax);
+        ids.resize(ids.size() - skipped_);
+        MR_CO_TRY(const auto infos, co_await questions_.infos(stream_, ids));
         const auto add = [&](std::size_t i) -> Task<Result<void>> {
-            const auto info = co_await questions_.info(stream_, ids[i]);
-            if (!info) co_return is_truncated_away(info.error()) ? ok() : info.error();
+            const auto& info = infos[i];
+            if (!info) co_return ok();
             MR_CO_TRY(const std::int64_t first, co_await questions_.first_position(stream_, ids[i], info->start_offset,
                                                                                    is_topic_ ? 0 : info->start_offset));
             Cursor& cursor =
@@ -64,7 +70,7 @@ public:
             enqueue(cursor);
             co_return ok();
         };
-        co_return co_await for_each_at_once(call_.client.runtime.executor, ids.size() - skipped_, add);
+        co_return co_await for_each_at_once(call_.client.runtime.executor, ids.size(), add);
     }
 
     // The page ends early at the deadline.
@@ -222,12 +228,16 @@ private:
         }
     }
 
-    // Returns the last few cleaned records before the cursor.
+    // Returns the last few cleaned records before the cursor, and sets `examined` to the start of the first one.
     Task<Result<std::vector<events::StoredEvent>>> last_cleaned(Cursor& cursor) {
         const auto bytes_max = static_cast<std::size_t>(choice_.filters() ? 8 * kFirstWindowBytes : kFirstWindowBytes);
         std::vector<events::StoredEvent> found;
         std::int64_t end = cursor.end;  // no record begins between this and the cursor
         std::int64_t at = end;
+        std::int64_t found_from = end;
+        // Each reply keeps a record, or the search for a rare key would have no bound.
+        const auto of_key = wire::RecordFilter::of_key(choice_.key, true);
+        const wire::RecordFilter* const filter = choice_.key.empty() ? nullptr : &of_key;
         // The positions say nothing about the records' density. So the search first doubles its steps back, and then
         // halves the distance between its last find and `end`.
         for (std::int64_t step = kFirstWindowBytes; found.empty() ? end > cursor.first : at < end;
@@ -239,7 +249,9 @@ private:
             std::int64_t from = begin;
             while (read.frames.empty() && read.next < end) {
                 from = read.next;
-                MR_CO_TRY(read, co_await questions_.sparse(stream_, cursor.id, from, cursor.end, bytes_max));
+                MR_CO_TRY(read, co_await questions_.sparse(stream_, cursor.id, from, cursor.end, bytes_max,
+                                                           wire::ReadForm::kSparse, filter));
+                if (read.next == from) co_return Error{ErrorCode::kUnavailable, "a segment has changed; try again"};
             }
             read_bytes_ += std::ssize(read.frames);
             if (read.frames.empty()) {
@@ -247,9 +259,15 @@ private:
                 continue;
             }
             found = events::events_in_window(read.frames, cursor.id, from, read.next, SIZE_MAX, true);
-
+            found_from = from;
             at = read.next;
         }
+        if (!found.empty()) cursor.examined = found.front().offset;
+        if (found.empty() || filter == nullptr) co_return found;
+        // The filtered read may have begun inside a record, and hides where the next one starts.
+        MR_CO_TRY(const auto first, co_await questions_.sparse(stream_, cursor.id, found_from, cursor.end, 1));
+        if (!first.frames.empty())
+            cursor.examined = std::min(cursor.examined, found_from + wire::gap_positions(first.frames.view()));
         co_return found;
     }
 
@@ -257,15 +275,48 @@ private:
         cursor.examined = cursor.first;
         const auto records = co_await last_cleaned(cursor);
         if (!records) {
+            cursor.examined = cursor.first;
             ++skipped_;
             co_return is_truncated_away(records.error()) ? ok() : records.error();
         }
-        if (records->empty()) co_return ok();
+        co_return co_await search_records(cursor, *records);
+    }
+
+    // Lets the store search a window for the key. Returns false if it does not, or sends too much.
+    Task<Result<bool>> examine_by_key(Cursor& cursor) {
+        std::int64_t begin = cursor.start;
+        if (const std::int64_t wanted = cursor.end - kKeyWindowBytes; wanted > begin) {
+            const auto border = co_await questions_.attribute(stream_, cursor.id,
+                                                              RecordLookup{RecordLookup::kBorder, wanted}.attribute());
+            if (!border || *border < 0 || wanted - *border > kSampleReadBytesMax) co_return false;
+            begin = std::max(begin, *border);
+        }
+        const auto filter = wire::RecordFilter::of_key(choice_.key);
+        std::vector<events::StoredEvent> records;
+        std::int64_t bytes = 0;
+        for (std::int64_t at = begin; at < cursor.end;) {
+            const auto size = static_cast<std::size_t>(std::min(cursor.end - at, kKeyWindowBytes));
+            const auto read =
+                co_await questions_.sparse(stream_, cursor.id, at, cursor.end, size, wire::ReadForm::kSparse, &filter);
+            if (!read || read->next == at || (bytes += std::ssize(read->frames)) > kWindowBytesMax) co_return false;
+            std::ranges::move(events::events_in_window(read->frames, cursor.id, at, read->next, SIZE_MAX, true),
+                              std::back_inserter(records));
+            at = read->next;
+        }
+        read_bytes_ += bytes;
+        cursor.examined = begin;
+        MR_CO_TRY_VOID(co_await search_records(cursor, records));
+        co_return true;
+    }
+
+    // The records are all that matter from `examined` to the cursor. They outlive the call.
+    Task<Result<void>> search_records(Cursor& cursor, const std::vector<events::StoredEvent>& records) {
+        if (records.empty()) co_return ok();
         // The search sees the records without their gaps.
         ByteBuffer bytes;
         EventWindow window{{}, cursor.id};
         std::map<std::int64_t, std::int64_t> offsets;
-        for (const events::StoredEvent& one : *records) {
+        for (const events::StoredEvent& one : records) {
             offsets[std::ssize(bytes)] = one.offset;
             window.heads[std::ssize(bytes)] = one.head;
             bytes.append(wire::event_header(one.size));
@@ -274,7 +325,7 @@ private:
         window.bytes = bytes.view();
         MR_CO_TRY(WindowEvents found, co_await search(std::move(window)));
         for (Json& event : found.events) event["offset"] = offsets.at(event.at("offset").get<std::int64_t>());
-        cursor.examined = offsets.at(found.begin);
+        if (found.begin > 0) cursor.examined = offsets.at(found.begin);
         cursor.found.assign(found.events.rbegin(), found.events.rend());
         co_return ok();
     }
@@ -293,6 +344,10 @@ private:
 
     Task<Result<void>> examine(Cursor& cursor) {
         if (cursor.end <= cursor.start) co_return co_await examine_cleaned(cursor);
+        if (!choice_.key.empty()) {
+            MR_CO_TRY(const bool is_done, co_await examine_by_key(cursor));
+            if (is_done) co_return ok();
+        }
         for (std::int64_t floor = cursor.start; floor < cursor.end;) {
             Result<void> done = co_await examine_from(cursor, floor);
             if (done) break;

@@ -76,6 +76,7 @@ public:
         : transfer_{std::move(*call.transfer)}, call_{call}, view_{std::move(view)}, batches_{batches} {
         call_.transfer = &transfer_;
         cursor_.admit = [this](std::size_t segments) { return weigh(segments); };
+        if (!view_.key.empty()) cursor_.filter = wire::RecordFilter::of_key(view_.key);
     }
 
     Task<Result<void>> open(Start start) {
@@ -241,6 +242,7 @@ public:
 
     Answer read(Start start) {
         MR_CO_TRY(cursor_.only, segment_in(call_));
+        if (!view_.key.empty()) cursor_.filter = wire::RecordFilter::of_key(view_.key);
         if (call_.query.contains("partition") || call_.query.contains("record")) {
             MR_CO_TRY(const client::StreamKind kind, co_await call_.client.controller.kind(call_.stream()));
             if (kind.topic.empty()) co_return bad_input("only a topic has partitions");

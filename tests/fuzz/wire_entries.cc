@@ -14,6 +14,7 @@
 #include "common/wire/partition_query.h"
 #include "common/wire/partitions.h"
 #include "common/wire/records.h"
+#include "common/wire/segment_list.h"
 #include "tests/fuzz/entries.h"
 #include "tests/fuzz/input.h"
 
@@ -50,17 +51,28 @@ void check_read_records(const wire::Frame& frame) {
     const auto read = wire::decode_as<wire::ReadSegment>(frame.payload, frame.payload);
     if (!read) return;
     ByteBuffer encoded;
-    wire::encode_read_records(*read, encoded);
+    const std::optional<wire::RecordFilter> filter = wire::filter_of_read(frame.payload);
+    wire::encode_with_suffix(*read, wire::read_suffix(wire::ReadForm::kRecords, filter ? &*filter : nullptr), encoded);
     const Bytes payload = own_copy(encoded.view().subspan(wire::kFrameHeaderBytes));
-    MR_CHECK(wire::form_of_read(payload) == wire::ReadForm::kRecords);
+    MR_CHECK(wire::form_of_read(payload) == wire::ReadForm::kRecords && wire::filter_of_read(payload) == filter);
+    if (filter) (void)filter->keeps(read->segment);
     MR_CHECK(wire::decode_as<wire::ReadSegment>(payload, payload).value() == *read);
     MR_CHECK(form == wire::ReadForm::kEvents || as_text(frame.payload).find("MRRE") != std::string_view::npos);
+}
+
+void check_segment_list(const wire::Frame& frame) {
+    const std::vector<SegmentId> segments = wire::segment_list_in(frame.payload);
+    ByteBuffer encoded;
+    wire::encode_with_suffix(wire::GetStreamSegmentInfo{}, wire::segment_list_suffix(segments), encoded);
+    MR_CHECK(wire::segment_list_in(own_copy(encoded.view().subspan(wire::kFrameHeaderBytes))) == segments);
 }
 
 // An accepted head must be the only spelling of its fields.
 void check_record_head(ByteView input) {
     if (const auto run = wire::measure_sparse(input, 1000))
         MR_CHECK(run->bytes <= input.size() && run->positions > 0 && run->positions <= 1000);
+    if (const auto reply = wire::RecordFilter::of_key("", true).apply(input))
+        MR_CHECK(wire::measure_sparse(reply->frames.view(), INT64_MAX).value().positions == reply->positions);
     Result<wire::RecordHead> head = wire::parse_record_head(input);
     if (!head) return;
     ByteBuffer again;
@@ -127,6 +139,7 @@ void frames(ByteView input) {
         check_own_request(wire::decode_update_partition, frame->payload);
         check_own_request(wire::decode_query_partition, frame->payload);
         check_read_records(*frame);
+        check_segment_list(*frame);
         if (const auto message = wire::decode(*frame)) {
             MR_CHECK(wire::type_of(*message) == frame->type);
             check_round_trip(*message);

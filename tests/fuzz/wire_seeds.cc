@@ -43,6 +43,13 @@ void add_frames(std::vector<Seed>& seeds) {
     }
     seeds.push_back({"frames", "ReadRecords",
                      from_hex("00000009 0000001e 0001 73 0000000000000000 00040000 0000 0000000000000001 4d52524501")});
+    seeds.push_back(
+        {"frames", "FilteredRead",
+         from_hex("00000009 0000005c 0001 73 0000000000000000 00040000 0000 0000000000000001 4d52524501 0000"
+                  "4d524b4601 01 0000000000000000 3fd0000000000000 0000000000000000 3ff0000000000000"
+                  "0002 02 01 0000 0000000000000000 3fe0000000000000")});
+    seeds.push_back({"frames", "SegmentList",
+                     from_hex("0000000b 0000001d 0000000000000001 0005 732f742f30 0000 4d52534c01 00 01 8080808010")});
 }
 
 void add_appends(std::vector<Seed>& seeds) {

@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <string>
+#include <vector>
 
 #include "common/model/ids.h"
 #include "common/wire/messages/message.h"
@@ -48,6 +49,41 @@ struct StreamSegmentInfo {
         v("last_modified_ms", m.last_modified_ms);
         v("write_offset", m.write_offset);
         if (v.since(2)) v("start_offset", m.start_offset);
+    }
+};
+
+struct SegmentInfo {
+    std::int64_t segment_id = 0;
+    bool exists = false;
+    bool is_sealed = false;
+    std::int64_t last_modified_ms = 0;
+    std::int64_t write_offset = 0;
+    std::int64_t start_offset = 0;
+
+    static constexpr std::size_t kLeastBytes = 34;
+    bool operator==(const SegmentInfo&) const = default;
+    template <class V, class M>
+    static void walk(V& v, M& m) {
+        v("segment_id", m.segment_id);
+        v("exists", m.exists);
+        v("is_sealed", m.is_sealed);
+        v("last_modified_ms", m.last_modified_ms);
+        v("write_offset", m.write_offset);
+        v("start_offset", m.start_offset);
+    }
+};
+
+// Millrace's answer to a GetStreamSegmentInfo with the suffix of segment_list.h.
+struct SegmentInfos {
+    RequestId request_id = 0;
+    std::vector<SegmentInfo> segments;
+
+    static constexpr FrameType kType = FrameType::kSegmentInfos;
+    bool operator==(const SegmentInfos&) const = default;
+    template <class V, class M>
+    static void walk(V& v, M& m) {
+        v("request_id", m.request_id);
+        v.list("segments", m.segments);
     }
 };
 

@@ -150,6 +150,9 @@ const std::vector<GoldenFrame>& golden_frames() {
          "0000004c 00000041 00000000000000070003732f740003746f6b000000020000000d000000016bffffffffffffffff"
          "0000000e0000000261620000000000000007ffffffffffffffff"},
         {"TableKeysRemoved", TableKeysRemoved{7, "s/t"}, "0000004d 0000000d 00000000000000070003732f74"},
+        {"SegmentInfos", SegmentInfos{7, {{0x100000002, true, false, 9, 36, 5}}},
+         "000000f0 0000002e 0000000000000007 00000001 0000000100000002 01 00 0000000000000009 0000000000000024 "
+         "0000000000000005"},
         {"ChangeTable",
          ChangeTable{7,
                      "s/t",
