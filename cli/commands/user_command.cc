@@ -2,6 +2,7 @@
 #include "cli/commands/user_command.h"
 
 #include <algorithm>
+#include <map>
 
 #include <CLI/CLI.hpp>
 #include <nlohmann/json.hpp>
@@ -30,7 +31,7 @@ struct UserArguments {
     bool drop_old = false;
     std::vector<std::string> logins;
 
-    std::vector<std::string> read, write, append, consume, prefixes, groups, ids, read_table, write_table, rules;
+    std::map<std::string, std::vector<std::string>> grants;  // by option
     bool admin = false;
 };
 using UserAction = int (*)(const CommandLine&, const UserArguments&);
@@ -38,40 +39,20 @@ using UserAction = int (*)(const CommandLine&, const UserArguments&);
 // An older file may have rules that can match nothing, and `revoke` must be able to name them.
 Result<std::vector<auth::Role>> roles_of(const UserArguments& arguments, bool granting) {
     std::vector<auth::Role> roles;
-    const auto add = [&](const char* flag, const std::vector<std::string>& values, auto make) -> Result<void> {
-        for (const std::string& value : values) {
-            Result<auth::Role> role = make(value);
-            if (role && granting) {
-                if (const Result<void> matches = auth::check_can_match(role->main); !matches) role = matches.error();
+    for (const auth::GrantOption& option : auth::grant_options()) {
+        if (!arguments.grants.contains(option.name)) continue;
+        for (const std::string& value : arguments.grants.at(option.name)) {
+            const std::string given = "--" + std::string{option.name} + " '" + value + "'";
+            const Result<std::vector<auth::Role>> more = auth::roles_of(option.name, value);
+            if (!more) return Error{more.error()}.while_doing(given);
+            for (const auth::Role& role : *more) {
+                if (auto matches = auth::check_can_match(role.main); granting && !matches)
+                    return std::move(matches).error().while_doing(given);
+                roles.push_back(role);
             }
-            if (!role) return std::move(role).error().while_doing(std::string{flag} + " '" + value + "'");
-            roles.push_back(std::move(*role));
         }
-        return ok();
-    };
-    using auth::Role;
-    using enum Permission;
-    MR_TRY_VOID(add("--read", arguments.read, [](auto& text) { return Role::on_streams(text, kRead); }));
-    MR_TRY_VOID(add("--write", arguments.write, [](auto& text) { return Role::on_streams(text, kReadUpdate); }));
-    MR_TRY_VOID(add("--append", arguments.append, [](auto& text) { return Role::on_streams(text, kAppend); }));
-    MR_TRY_VOID(add("--consume", arguments.consume, [](auto& text) { return Role::on_stream_alone(text, kRead); }));
-    MR_TRY_VOID(add("--group", arguments.groups, Role::on_group));
-    MR_TRY_VOID(add("--transactional-id", arguments.ids, Role::on_transactional_id));
-    MR_TRY_VOID(add("--prefix", arguments.prefixes, [](const std::string& text) -> Result<Role> {
-        if (text.ends_with('/') || text.ends_with("/.") || text.find('*') != std::string::npos)
-            return Error{ErrorCode::kInvalidArgument, "write SCOPE/PREFIX, without '*'"};
-        return Role::on_stream_alone(text + "*", kReadUpdate);
-    }));
-    MR_TRY_VOID(add("--prefix", arguments.prefixes, [](auto& text) { return Role::on_group(text + "*"); }));
-    MR_TRY_VOID(add("--prefix", arguments.prefixes, [](auto& text) { return Role::on_transactional_id(text + "*"); }));
-    MR_TRY_VOID(add("--read-table", arguments.read_table, [](auto& text) { return Role::on_table(text, kRead); }));
-    MR_TRY_VOID(
-        add("--write-table", arguments.write_table, [](auto& text) { return Role::on_table(text, kReadUpdate); }));
-    MR_TRY_VOID(add("--rule", arguments.rules, [](const std::string& text) -> Result<Role> {
-        MR_TRY(auth::Rule rule, auth::Rule::parse(text));
-        return Role{std::move(rule), {}};
-    }));
-    if (arguments.admin) roles.push_back(Role::administrator());
+    }
+    if (arguments.admin) roles.push_back(auth::Role::administrator());
     return roles;
 }
 
@@ -414,24 +395,13 @@ void add_password_options(CLI::App& command, UserArguments& arguments, bool rota
 }
 
 void add_role_options(CLI::App& command, UserArguments& arguments) {
-    const auto add = [&command](const char* flag, std::vector<std::string>& values, const char* type,
-                                const char* about) {
-        command.add_option(flag, values, about)->type_name(type)->allow_extra_args(false);
-    };
-    add("--read", arguments.read, "SCOPE[/STREAM]", "Read the stream, also with reader groups, or all in the scope");
-    add("--write", arguments.write, "SCOPE[/STREAM]",
-        "Write, change and delete the stream, or do everything in the scope");
-    add("--append", arguments.append, "SCOPE[/STREAM]", "Only append to the stream, or to all streams of the scope");
-    add("--prefix", arguments.prefixes, "SCOPE/PREFIX",
-        "Create, use and delete the streams, topics, groups and transactional ids with this prefix");
-    add("--consume", arguments.consume, "SCOPE/STREAM",
-        "Read the stream, but only with the groups of --group or --prefix");
-    add("--group", arguments.groups, "SCOPE/GROUP", "Use and delete the group");
-    add("--transactional-id", arguments.ids, "SCOPE/ID", "Use Kafka's transactional id");
-    add("--read-table", arguments.read_table, "SCOPE/TABLE", "Read the table");
-    add("--write-table", arguments.write_table, "SCOPE/TABLE", "Read, change and delete the table");
-    command.add_flag("--admin", arguments.admin, "Do everything, in all scopes and with the cluster");
-    add("--rule", arguments.rules, "RULE", "A rule in Pravega's syntax, such as 'prn::/scope:shop/*,READ'");
+    for (const auto& [name, type, about] : auth::grant_options()) {
+        const std::string flag = "--" + std::string{name};
+        if (*type == '\0')
+            command.add_flag(flag, arguments.admin, about);
+        else
+            command.add_option(flag, arguments.grants[name], about)->type_name(type)->allow_extra_args(false);
+    }
 }
 
 }  // namespace

@@ -48,10 +48,16 @@ bool PasswordChecker::is_known_right(const Attempt& attempt, const std::string& 
     return found != right_.end() && std::ranges::any_of(found->second, is_same);
 }
 
+PasswordChecker::Outcome PasswordChecker::right_outcome(const std::string& name, const std::string& digest) const {
+    const auto known = right_.find(name);
+    const bool is_old = known != right_.end() && known->second[1].digest == digest;
+    return {Verdict::kRight, users_.find(name), is_old ? 1u : 0u};
+}
+
 PasswordChecker::Outcome PasswordChecker::accept(const Attempt& attempt, const std::string& digest) {
     connections_.put(user_at(attempt.name, attempt.peer), digest);
     familiar_.put(user_at(attempt.name, attempt.network), true);
-    return {Verdict::kRight, users_.find(attempt.name)};
+    return right_outcome(attempt.name, digest);
 }
 
 Task<PasswordChecker::Outcome> PasswordChecker::check(std::string name, std::string password, std::string peer) {
@@ -65,7 +71,7 @@ Task<PasswordChecker::Outcome> PasswordChecker::check(std::string name, std::str
     // No limit applies to a connection that has shown the right password. One wrong password ends that privilege.
     const std::string connection = user_at(attempt->name, attempt->peer);
     if (const std::string* shown = connections_.find(connection)) {
-        if (equal_in_constant_time(*shown, digest)) co_return Outcome{Verdict::kRight, users_.find(attempt->name)};
+        if (equal_in_constant_time(*shown, digest)) co_return right_outcome(attempt->name, digest);
         connections_.erase(connection);
     }
     // A client that repeats an outdated password is not guessing, so it costs its neighbours nothing.

@@ -31,6 +31,7 @@ public:
     struct Outcome {
         Verdict verdict = Verdict::kWrong;
         std::shared_ptr<const User> user;  // only for kRight
+        std::size_t index = 0;             // of the right password, as matching_hash() counts
     };
 
     // The owner may assign to `users` at any time, and then calls forget_removed_users().
@@ -60,6 +61,7 @@ private:
 
     std::string digest_of(const Attempt& attempt) const;
     bool is_known_right(const Attempt& attempt, const std::string& digest) const;
+    Outcome right_outcome(const std::string& name, const std::string& digest) const;
     Outcome accept(const Attempt& attempt, const std::string& digest);
     Task<void> work();
     Task<void> take_turn(std::string source, Queue& queue);

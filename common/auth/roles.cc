@@ -2,6 +2,8 @@
 #include "common/auth/roles.h"
 
 #include <algorithm>
+#include <array>
+#include <cctype>
 
 #include "common/auth/text.h"
 #include "common/base/text.h"
@@ -89,7 +91,108 @@ Result<Role> role_on_id(std::string_view target, std::string (*resource_of)(std:
     return Role{std::move(rule), {}};
 }
 
+constexpr auto kGrantOptions = std::to_array<GrantOption>({
+    {"read", "SCOPE[/STREAM]", "Read the stream, also with groups of one's own, or all in the scope"},
+    {"write", "SCOPE[/STREAM]", "Write, change and delete the stream, or do everything in the scope"},
+    {"append", "SCOPE[/STREAM]", "Only append to the stream, or to all streams of the scope"},
+    {"consume", "SCOPE/STREAM", "Read the stream, but only with the groups of --group or --prefix"},
+    {"group", "SCOPE/GROUP", "Create, join, reset and delete the group, queue or bookmark, whoever owns it"},
+    {"worker", "SCOPE/GROUP,...",
+     "Run workers with state. Add in=STREAM and out=STREAM for each stream, and table=TABLE unless it has the group's "
+     "name"},
+    {"transactional-id", "SCOPE/ID", "Use Kafka's transactional id"},
+    {"prefix", "SCOPE/PREFIX",
+     "Create, use and delete the streams, topics, groups and transactional ids with this prefix"},
+    {"read-table", "SCOPE/TABLE", "Read the table"},
+    {"write-table", "SCOPE/TABLE", "Read, change and delete the table"},
+    {"rule", "RULE", "A rule in Pravega's syntax, such as 'prn::/scope:shop/*,READ'"},
+    {"admin", "", "Do everything, in all scopes and with the cluster"},
+});
+
+Result<Role> single_role(std::string_view option, std::string_view value) {
+    using enum Permission;
+    if (option == "read") return Role::on_streams(value, kRead);
+    if (option == "write") return Role::on_streams(value, kReadUpdate);
+    if (option == "append") return Role::on_streams(value, kAppend);
+    if (option == "consume") return Role::on_stream_alone(value, kRead);
+    if (option == "group") return Role::on_group(value);
+    if (option == "transactional-id") return Role::on_transactional_id(value);
+    if (option == "read-table") return Role::on_table(value, kRead);
+    if (option == "write-table") return Role::on_table(value, kReadUpdate);
+    if (option == "admin") return Role::administrator();
+    if (option != "rule") return malformed("there is no such permission");
+    MR_TRY(Rule rule, Rule::parse(value));
+    return Role{std::move(rule), {}};
+}
+
+Result<std::vector<Role>> prefix_roles(std::string_view target) {
+    if (target.ends_with('/') || target.ends_with("/.") || target.find('*') != target.npos)
+        return malformed("write SCOPE/PREFIX, without '*'");
+    const std::string names = std::string{target} + "*";
+    MR_TRY(Role streams, Role::on_stream_alone(names, Permission::kReadUpdate));
+    MR_TRY(Role groups, Role::on_group(names));
+    MR_TRY(Role ids, Role::on_transactional_id(names));
+    return std::vector{std::move(streams), std::move(groups), std::move(ids)};
+}
+
+Result<std::vector<Role>> worker_roles(std::string_view parts) {
+    std::string table{take_until(parts, ',')};
+    const std::string scope = table.substr(0, table.find('/') + 1);
+    std::vector<Role> roles(1);
+    MR_TRY(roles.front(), Role::on_group(table));
+    for (std::string_view name : split(parts, ",")) {
+        const std::string_view key = take_until(name, '=');
+        if (name.empty() || (key != "in" && key != "out" && key != "table"))
+            return malformed("after the group, write in=STREAM, out=STREAM or table=TABLE");
+        std::string target = (name.find('/') == name.npos ? scope : "") + std::string{name};
+        if (key == "table") {
+            table = std::move(target);
+            continue;
+        }
+        MR_TRY(Role stream, single_role(key == "in" ? "consume" : "append", target));
+        roles.push_back(std::move(stream));
+    }
+    MR_TRY(Role states, Role::on_table(table, Permission::kReadUpdate));
+    roles.push_back(std::move(states));
+    return roles;
+}
+
+std::string quoted_for_shell(std::string_view word) {
+    const auto is_plain = [](unsigned char c) {
+        return std::isalnum(c) != 0 || std::string_view{"._-/:,@%"}.find(static_cast<char>(c)) != std::string::npos;
+    };
+    if (std::ranges::all_of(word, is_plain)) return std::string{word};
+    std::string text = "'";
+    for (const char c : word) text += c == '\'' ? "'\\''" : std::string(1, c);
+    return text + "'";
+}
+
 }  // namespace
+
+std::span<const GrantOption> grant_options() { return kGrantOptions; }
+
+Result<std::vector<Role>> roles_of(std::string_view option, std::string_view value) {
+    if (option == "prefix") return prefix_roles(value);
+    if (option == "worker") return worker_roles(value);
+    MR_TRY(Role role, single_role(option, value));
+    return std::vector{std::move(role)};
+}
+
+std::string grant_command(std::string_view user, Permission permission, std::string_view resource) {
+    const std::string command = "millrace user grant " + quoted_for_shell(user);
+    if (resource == root_resource() && permission == Permission::kReadUpdate) return command + " --admin";
+    if (permission == Permission::kDescribe) permission = Permission::kRead;
+    std::string_view rest = resource.substr(std::min(resource.size(), scope_resource("").size()));
+    const std::string scope{take_until(rest, '/')};
+    const std::string target = scope + "/" + std::string{rest.substr(rest.find(':') + 1)};
+    for (const char* option :
+         {"consume", "append", "write", "group", "transactional-id", "read-table", "write-table"}) {
+        const Result<Role> role = single_role(option, target);
+        if (role && role->main.pattern == resource && includes(role->main.permission, permission))
+            return command + " --" + option + " " + quoted_for_shell(target);
+    }
+    return command + " --rule " + quoted_for_shell(Rule{std::string{resource}, permission}.to_string());
+}
 
 Result<Role> Role::on_streams(std::string_view target, Permission permission) {
     const bool whole_scope = target.find('/') == std::string_view::npos;

@@ -4,7 +4,10 @@
 // (docs/operate/users.md). Pure functions; any thread.
 #pragma once
 
+#include <span>
+#include <string>
 #include <string_view>
+#include <vector>
 
 #include "common/auth/rules.h"
 
@@ -24,6 +27,18 @@ struct Role {
     static Result<Role> on_transactional_id(std::string_view target);
     static Role administrator() { return {{"prn::*", Permission::kReadUpdate}, {}}; }
 };
+
+// An option of `millrace user grant`.
+struct GrantOption {
+    const char* name;  // without "--"
+    const char* type;  // the form of its value; "" for a flag
+    const char* about;
+};
+std::span<const GrantOption> grant_options();
+// Errors: kInvalidArgument.
+Result<std::vector<Role>> roles_of(std::string_view option, std::string_view value);
+// The command that gives the user this permission, and as little else as possible. It is quoted for a shell.
+std::string grant_command(std::string_view user, Permission permission, std::string_view resource);
 
 // The first matching rule wins, so grant() puts each rule where it takes effect. It never lowers a permission, and
 // keeps narrower NONE rules in force. A NONE rule goes first.
