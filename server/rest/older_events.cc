@@ -32,6 +32,7 @@ constexpr std::size_t kMergedSegmentsMax = 16'384;
 constexpr std::size_t kFilteredHeadsMax = 8192;
 // A store searches so many positions for a key in one step.
 constexpr std::int64_t kKeyWindowBytes = 2 * 1024 * 1024;
+constexpr int kKeyWindowReadsMax = 100;
 constexpr std::int64_t kEndOfSeconds = std::int64_t{1} << 40;
 
 class BackwardPage {
@@ -139,6 +140,7 @@ private:
         std::vector<Json> found{};  // all chosen events from `examined` to `end`, oldest first
         std::int64_t examined = 0;
         std::int64_t turns = 0;
+        bool store_filters = true;
         EventBoundaries boundaries{};
     };
 
@@ -282,7 +284,7 @@ private:
         co_return co_await search_records(cursor, *records);
     }
 
-    // Lets the store search a window for the key. Returns false if it does not, or sends too much.
+    // Lets the store search a window for the key. Returns false if it does not, or if the window has too many bytes.
     Task<Result<bool>> examine_by_key(Cursor& cursor) {
         std::int64_t begin = cursor.start;
         if (const std::int64_t wanted = cursor.end - kKeyWindowBytes; wanted > begin) {
@@ -294,6 +296,7 @@ private:
         const auto filter = wire::RecordFilter::of_key(choice_.key);
         std::vector<events::StoredEvent> records;
         std::int64_t bytes = 0;
+        int reads = 0;
         for (std::int64_t at = begin; at < cursor.end;) {
             const auto size = static_cast<std::size_t>(std::min(cursor.end - at, kKeyWindowBytes));
             const auto read =
@@ -302,6 +305,8 @@ private:
             std::ranges::move(events::events_in_window(read->frames, cursor.id, at, read->next, SIZE_MAX, true),
                               std::back_inserter(records));
             at = read->next;
+            // Large heads take few positions.
+            if (at < cursor.end && ++reads > kKeyWindowReadsMax) co_return false;
         }
         read_bytes_ += bytes;
         cursor.examined = begin;
@@ -344,9 +349,9 @@ private:
 
     Task<Result<void>> examine(Cursor& cursor) {
         if (cursor.end <= cursor.start) co_return co_await examine_cleaned(cursor);
-        if (!choice_.key.empty()) {
-            MR_CO_TRY(const bool is_done, co_await examine_by_key(cursor));
-            if (is_done) co_return ok();
+        if (!choice_.key.empty() && cursor.store_filters) {
+            MR_CO_TRY(cursor.store_filters, co_await examine_by_key(cursor));
+            if (cursor.store_filters) co_return ok();
         }
         for (std::int64_t floor = cursor.start; floor < cursor.end;) {
             Result<void> done = co_await examine_from(cursor, floor);
