@@ -7,7 +7,8 @@ millrace_library(wire NO_PCH
   USES base model)
 add_subdirectory(testing)
 millrace_test(wire
-  SOURCES any_message_test.cc append_assembler_test.cc event_test.cc messages_test.cc partitions_test.cc utf_test.cc
+  SOURCES any_message_test.cc append_assembler_test.cc event_test.cc messages_test.cc partitions_test.cc
+    record_filter_test.cc utf_test.cc
   USES wire wire_testing SMOKE)
 millrace_test(wire_page SOURCES page_test.cc USES wire SMOKE)
 if(TARGET millrace_wire_page_test)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Tests the ownership checks of replaceable owners.
+#include "common/wire/segment_list.h"
 #include "segmentstore/port/testing/session_fixture.h"
 
 namespace millrace::segmentstore {
@@ -25,6 +26,28 @@ TEST_F(SharedSessionTest, TellsFactsOnceTheyAreProven) {
     ASSERT_EQ(messages.size(), 2u);
     EXPECT_TRUE(std::holds_alternative<wire::StreamSegmentInfo>(messages[0]));
     EXPECT_TRUE(std::holds_alternative<wire::NoSuchSegment>(messages[1]));
+}
+
+// A replaced owner's lengths would let a worker's timers pass events.
+TEST_F(SharedSessionTest, ListsOnlyProvenLengths) {
+    create_segment();
+    Connected& c = connect();
+    set_up(c);
+    send(c, append(1, "hello"));
+    (void)take_one<wire::DataAppended>(c);
+    ByteBuffer request;
+    wire::encode_with_suffix(wire::GetStreamSegmentInfo{kRequest, kSegment, ""},
+                             wire::segment_list_suffix(std::vector{SegmentId{0}, SegmentId{9}}), request);
+    for (const bool is_proven : {true, false}) {
+        log_.hold_confirmations(true);
+        c.peer->arrive(request.view());
+        EXPECT_TRUE(taken(c).empty());
+        if (!is_proven) world_.run_for(1s);
+        log_.hold_confirmations(false);
+        const std::vector<wire::SegmentInfo> found = take_one<wire::SegmentInfos>(c).segments;
+        ASSERT_EQ(found.size(), is_proven ? 2U : 0U);
+        if (is_proven) EXPECT_TRUE(found[0].exists && found[0].write_offset == 5 && !found[1].exists);
+    }
 }
 
 TEST_F(SharedSessionTest, AcknowledgesAndServesBytesWithoutProof) {

@@ -64,6 +64,64 @@ TEST_F(SessionTopicsTest, AnswersReadRecordsAlsoAfterAWait) {
     EXPECT_EQ(read_from(0), events_);
 }
 
+TEST_F(SessionTopicsTest, AFilterGivesAKeysRecordsAtTheirPositions) {
+    create_topic();
+    set_up(client_);
+    const std::vector<std::optional<std::string>> keys{"a", "\xff\x80", "", std::nullopt, "b"};
+    TestRecords all;
+    for (std::size_t round = 0; round < 6; ++round) {
+        TestRecords some;
+        for (std::size_t i = 0; i < 11; ++i)
+            some.push_back({keys[(i * i + round) % 5], std::string(i == round ? 40'000 : i * 7, 'v'), 5});
+        if (round % 2 == 0) produce(some);
+        if (round % 2 == 1) send(client_, append(std::ssize(all), topics::as_record_frames(some)));
+        (void)taken(client_);
+        all.insert(all.end(), some.begin(), some.end());
+    }
+    const std::int64_t end = std::ssize(as_events(all));
+    const auto fetch = [&](std::int64_t position, std::int32_t length, const wire::RecordFilter* filter) {
+        ByteBuffer request;
+        wire::encode_with_suffix(read(position, length), wire::read_suffix(wire::ReadForm::kRecords, filter), request);
+        client_.peer->arrive(request.view());
+        return take_one<wire::SegmentRead>(client_).data;
+    };
+    for (const std::string key : {"a", "\xff\x80", "", "absent"}) {
+        const auto filter = wire::RecordFilter::of_key(key);
+        std::map<std::int64_t, std::string> wanted;
+        for (auto one = all.begin(); one != all.end(); ++one) {
+            if (one->key.value_or("") == key)
+                wanted[std::ssize(as_events({all.begin(), one}))] = topics::as_record_frames({*one});
+        }
+        for (const std::int32_t length : {8, 100, 30'000, 1 << 20}) {
+            std::map<std::int64_t, std::string> found;
+            for (std::int64_t position = 0; position < end;) {
+                std::string reply{as_text(fetch(position, length, &filter))};
+                ASSERT_FALSE(reply.empty());
+                for (std::size_t at = 0; at < reply.size();) {
+                    if (wire::is_gap(as_bytes(reply).subspan(at))) {
+                        position += wire::gap_positions(as_bytes(reply).subspan(at));
+                        at += wire::kGapFrameBytes;
+                        continue;
+                    }
+                    const wire::RecordHead head = wire::parse_record_head(as_bytes(reply).subspan(at)).value();
+                    const std::size_t size = head.size + *head.value_bytes;
+                    const std::int64_t next = position + 8 + std::int64_t(*head.value_bytes);
+                    while (at == 0 && reply.size() < size) {
+                        const auto missing = std::int32_t(size - reply.size());
+                        reply += as_text(fetch(next - missing, missing, nullptr));
+                    }
+                    found[std::exchange(position, next)] = reply.substr(at, size);
+                    at += size;
+                }
+            }
+            EXPECT_TRUE(found == wanted) << key << " " << length;
+        }
+    }
+    // A reader that breaks the rules harms no other.
+    const auto filter = wire::RecordFilter::of_key("a");
+    for (std::int64_t position = 1; position < 300; ++position) EXPECT_FALSE(fetch(position, 50, &filter).empty());
+}
+
 TEST_F(SessionTopicsTest, CreatesAndConfiguresAPartition) {
     const wire::UpdatePartition update{kRequest, kSegment, "", {.version = 1, .compacts = true}};
     send(client_, update);

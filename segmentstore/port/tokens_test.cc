@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Tests the data port with security on: every frame against every kind of bad token, expiry, and strangers.
+#include "common/wire/segment_list.h"
 #include "segmentstore/port/access.h"
 #include "segmentstore/port/connection_access.h"
 #include "segmentstore/port/testing/tenant_fixture.h"
@@ -191,6 +192,26 @@ TEST_P(TokensTest, AWaitingReadGetsNoDataAfterItsTokenHasExpired) {
     EXPECT_TRUE(empty.data.empty() && !empty.end_of_segment && !empty.at_tail);
     EXPECT_EQ(call<wire::AuthTokenCheckFailed>(reader, read).error_code, 1);
     EXPECT_EQ(call<wire::SegmentRead>(reader, wire::ReadSegment{stream_, 0, 100, token("s", "t"), 6}).data.size(), 6u);
+}
+
+TEST_P(TokensTest, TheLongestListOfSegmentsNeedsOnlyTheTokenOfItsStream) {
+    start_secure();
+    create(stream_);
+    std::vector<SegmentId> segments;
+    for (std::int64_t id = 0; id < 5000; ++id) segments.push_back(SegmentId{id});
+    Peer& peer = connect();
+    const auto ask = [&](const std::string& shown) {
+        ByteBuffer frame;
+        wire::encode_with_suffix(wire::GetStreamSegmentInfo{1, stream_, shown}, wire::segment_list_suffix(segments),
+                                 frame);
+        peer.client->connection->send(std::move(frame));
+    };
+    ask(token("s", "other"));
+    next<wire::AuthTokenCheckFailed>(peer);
+    ask(token("s", "t", Permission::kRead));
+    const std::vector<wire::SegmentInfo> found = next<wire::SegmentInfos>(peer).segments;
+    EXPECT_EQ(found.size(), 4096U);
+    EXPECT_EQ(std::ranges::count_if(found, &wire::SegmentInfo::exists), 1);
 }
 
 TEST_P(TokensTest, ARemovedKeyEndsItsTokens) {

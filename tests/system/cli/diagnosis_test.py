@@ -195,6 +195,15 @@ class TopicTest(KafkaCase):
             self.cli("write", "kafka/t", "--key-field", "1", stdin=b"k7 other\nnew second")
             self.assertEqual(follower.communicate(timeout=PATIENCE_S)[0], b"new second\n")
 
+    def test_the_count_of_keys_forgets_large_rare_ones(self):
+        self.kafka_server()
+        self.create_topic("t", 1)
+        lines = b"".join(b"%d%s v\nhot v\n" % (n, b"k" * 500_000) for n in range(70))
+        self.cli("write", "kafka/t", "--key-field", "1", stdin=lines)
+        keys = self.cli_json("stream", "keys", "kafka/t", "--top", 100)["keys"]
+        self.assertEqual((keys[0]["key"], keys[0]["records"]), ("hot", 70))
+        self.assertLess(len(keys), 10)
+
 
 class SkipTest(StreamCase):
     SEGMENTS = 1

@@ -6,6 +6,7 @@ import json
 import random
 import time
 import unittest
+from contextlib import closing
 
 from confluent_kafka import Producer
 
@@ -64,7 +65,8 @@ def as_lines(records, value_field):
 class OurRecordsTest(KafkaCase):
     def setUp(self):
         super().setUp()
-        self.rest = Rest(self.kafka_server().http)
+        self.server = self.kafka_server()
+        self.rest = Rest(self.server.http)
 
     def topic(self, name, partitions=1, *options):
         self.create_topic(name, partitions, *options)
@@ -136,8 +138,8 @@ class OurRecordsTest(KafkaCase):
         topic = self.topic("large")
         records = [(b"%d" % (n % 6), b"v%d" % n, [("h", b"x" * 3 * MIB)], n) for n in range(7)]
         self.cli("write", "kafka/large", "--framing=json", stdin=as_lines(records, "payload_base64"))
-        self.assertFalse(topic.page(key="none")["at_tail"])
-        self.assertIsNotNone(topic("getOlderEvents", key="none")["before"])
+        self.assertFalse(topic.page(contains="none")["at_tail"])
+        self.assertIsNotNone(topic("getOlderEvents", contains="none")["before"])
         self.assertEqual(list(map(from_ours, topic.events(key="0"))), [records[0], records[6]])
         for events in (topic.events(key="0", max_bytes=10), self.backwards(topic, key="0")):
             self.assertEqual([(one["timestamp"], one["fields_cut"]) for one in events], [(0, True), (6, True)])
@@ -145,6 +147,31 @@ class OurRecordsTest(KafkaCase):
         self.addCleanup(follower.close)
         self.assertEqual(from_ours(follower.event()), records[1])
         self.assertIn("15 MiB", topic.append(b"\n" * 20_000, 413, format="lines", key="k" * 1000)["message"])
+
+    def test_the_bytes_of_a_search_by_key_follow_its_result(self):
+        topic = self.topic("orders")
+        records = [(b"%d" % (n % 1000), b"%d" % n * 100, [], n + 1) for n in range(20_000)]
+        producer = Producer({"bootstrap.servers": self.brokers, "compression.type": "zstd"})
+        for key, value, _, timestamp in records:
+            producer.produce("orders", key=key, value=value, timestamp=timestamp)
+        self.assertEqual(producer.flush(PATIENCE_S), 0)
+
+        def followed():
+            with closing(topic.follow(key="7", **{"from": "head"})) as follower:
+                return [follower.event() for _ in range(20)]
+
+        def sent():
+            return self.server.metrics()["millrace_segmentstore_sent_bytes_total"]
+
+        for search in (
+            lambda: self.read("orders", "--key", "7"),
+            lambda: topic.events(key="7", limit=3),
+            lambda: self.backwards(topic, key="7"),
+            followed,
+        ):
+            before = sent()
+            self.assertEqual(list(map(from_ours, search())), records[7::1000])
+            self.assertLess(sent() - before, sum(len(record[1]) for record in records) / 100)
 
     def test_a_topic_refuses_an_event_that_leaves_no_room_for_its_key(self):
         topic = self.topic("full")
@@ -248,6 +275,8 @@ class OurRecordsTest(KafkaCase):
         wait_for(lambda: len(topic.events()) >= len(committed), "the last commit")
         for events in (self.read("orders"), topic.events(limit=7), self.backwards(topic)):
             self.assertEqual(list(map(from_ours, events)), committed)
+        for events in (self.read("orders", "--key=text"), topic.events(key="text"), self.backwards(topic, key="text")):
+            self.assertEqual(list(map(from_ours, events)), [record for record in committed if record[0] == b"text"])
 
 
 if __name__ == "__main__":
