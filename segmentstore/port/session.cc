@@ -206,9 +206,9 @@ Session::Next Session::handle(const transport::FrameView& frame, const Bytes& me
     if (frame.type == wire::FrameType::kGetStreamSegmentInfo) {
         MR_TRY(auto question, wire::decode_as<wire::GetStreamSegmentInfo>(frame.payload, memory));
         const std::vector<SegmentId> segments = wire::segment_list_in(frame.payload);
-        if (segments.empty()) return admit(std::move(question));
-        MR_TRY(const ParsedSegmentName name, parse_segment_name(question.segment));
-        admit_infos(question, name.stream, segments);
+        const Result<ParsedSegmentName> name = parse_segment_name(question.segment);
+        if (segments.empty() || !name) return admit(std::move(question));
+        admit_infos(question, name->stream, segments);
         return ok();
     }
     if (frame.type == wire::CopyBatches::kType) return admit_for_partition(wire::decode_copy_batches(frame.payload));
