@@ -67,16 +67,22 @@ Task<Result<void>> FetchContext::back_off(Retry& retry, Error error, std::string
 
 Task<void> FetchContext::locate(StreamName stream, SegmentId segment) {
     if (pool_.known_store(stream, segment)) co_return;
-    unlocated_[stream].push_back(segment);
-    const Permits::Permit turn = co_await locating_.take();
-    if (!unlocated_.contains(stream)) co_return;
+    const auto [entry, is_first] = searches_.try_emplace(stream);
+    if (is_first) entry->second = std::make_shared<Search>();
+    const std::shared_ptr<Search> search = entry->second;
+    search->segments.push_back(segment);
+    while (!is_first && !search->is_over) co_await search->over.wait();
+    if (!is_first) co_return;
     co_await yield();
-    std::vector<SegmentId> segments = std::move(unlocated_.extract(stream).mapped());
-    if (segments.size() < kLocatedTogetherMin) co_return;
-    Retry retry{client_.runtime.clock, kLocatingTime, kLocatingTime};
-    SegmentQuestions ask{client_.runtime.clock, pool_, retry};
-    // After a failure, each fetcher looks its own segment up.
-    (void)co_await ask.ask_stores(std::move(stream), std::move(segments));
+    searches_.erase(stream);
+    if (search->segments.size() >= kLocatedTogetherMin) {
+        Retry retry{client_.runtime.clock, kLocatingTime, kLocatingTime};
+        SegmentQuestions ask{client_.runtime.clock, pool_, retry};
+        // After a failure, each fetcher looks its own segment up.
+        (void)co_await ask.ask_stores(std::move(stream), std::move(search->segments));
+    }
+    search->is_over = true;
+    search->over.notify_all();
 }
 
 Task<Result<void>> FetchContext::pause(std::chrono::nanoseconds duration) {

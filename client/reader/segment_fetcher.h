@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -63,8 +64,12 @@ private:
     std::function<Task<Result<void>>()> check_;
     std::uint64_t checked_on_ = 0;  // the number of broken connections before the last check
     Permits checking_{1};
-    std::map<StreamName, std::vector<SegmentId>> unlocated_;
-    Permits locating_{1};
+    struct Search {
+        std::vector<SegmentId> segments;
+        bool is_over = false;
+        Signal over;
+    };
+    std::map<StreamName, std::shared_ptr<Search>> searches_;  // those that still take segments
 };
 
 class SegmentFetcher {
