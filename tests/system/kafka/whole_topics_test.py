@@ -80,6 +80,9 @@ class WholeTopicsTest(ClientCase):
         self.assertEqual(self.read("--from", "@" + self.path("here")), [*values[300:], "last"])
         self.assertEqual(self.read("--until", "@" + self.path("here")), values[:300])
         self.assertEqual(self.http.texts(key="k5"), [values[5]])
+        self.assertEqual(self.read("--key", "k5"), [values[5]])
+        for number in range(0, 1000, 111):
+            self.assertEqual(len(self.backwards(key=f"k{number}")), 1, number)
         (found,) = self.backwards(key="k5")
         self.assertEqual(self.http("getEvent", segment=found["segment"], offset=found["offset"]), values[5])
 
