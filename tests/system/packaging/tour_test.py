@@ -85,9 +85,9 @@ class TourTest(SystemTest):
         self.assertRegex(said, r"tour/busy: active, epoch [1-9]")
         self.assertIn('{"status":"serving"}', said)
         self.assertIn("no damage", said)
-        self.assertIn("stream tour/orders deleted", said)
+        self.assertIn("stream tour/clicks deleted", said)
         # The picture on the page must match the real output.
-        picture = re.search(r"\n    (tour/orders: active.*?)\n\n", text_of("docs", "start.md"), re.DOTALL).group(1)
+        picture = re.search(r"\n    (tour/clicks: active.*?)\n\n", text_of("docs", "start.md"), re.DOTALL).group(1)
         self.assertIn(re.sub(r"\n    ", "\n", picture), said)
         with open(self.path("orders"), "rb") as page:
             lines = page.read().splitlines()
