@@ -299,11 +299,11 @@ TEST_F(S3Settings, EachMistakeIsNamed) {
     EXPECT_THAT(with("AWS_ACCESS_KEY_ID", "millrace:nobody"), HasSubstr("Check the key id"));
     EXPECT_THAT(with("AWS_SECRET_ACCESS_KEY", ""), HasSubstr("lack the secret key"));
     EXPECT_THAT(with("AWS_SESSION_TOKEN", "hidden\r\nx: y"), HasSubstr("line break"));
-    EXPECT_THAT(with("AWS_REGION", "eu-west-1"), HasSubstr("the bucket is in the region us-east-1, not in eu-west-1"));
+    EXPECT_EQ(with("AWS_REGION", "eu-west-1"), "ok");
     reply("", 400, "<Error><Code>InvalidArgument</Code><Message>not hidden</Message></Error>", kOnce);
     EXPECT_THAT(with("AWS_SESSION_TOKEN", "hidden"), HasSubstr("InvalidArgument"));
-    reply("", 301, error_body("PermanentRedirect"), {{"times", "1"}, {"header", "x-amz-bucket-region: ap-south-1"}});
-    EXPECT_THAT(outcome(open()), HasSubstr("in the region ap-south-1"));
+    reply("", 301, error_body("PermanentRedirect"), {{"times", "1"}, {"header", "x-amz-bucket-region: no/region"}});
+    EXPECT_THAT(outcome(open()), HasSubstr("not at this endpoint"));
     reply("", 404, "<html>Not found</html>", kOnce);
     EXPECT_THAT(outcome(open()), HasSubstr("not from an S3 server"));
     bucket_ = "missing";

@@ -55,6 +55,16 @@ std::string process_variable(const std::string& name) {
     return value == nullptr ? "" : value;
 }
 
+Environment with_profile(Environment environment, std::string profile) {
+    return [environment = std::move(environment), profile = std::move(profile)](const std::string& name) {
+        if (name == "AWS_PROFILE") return profile;
+        const bool is_of_machine = name == "HOME" || name == "AWS_CONFIG_FILE" ||
+                                   name == "AWS_SHARED_CREDENTIALS_FILE" || name.starts_with("AWS_EC2_") ||
+                                   name.starts_with("AWS_CONTAINER_");
+        return is_of_machine ? environment(name) : std::string{};
+    };
+}
+
 Result<Sections> parse_aws_file(std::string_view text) {
     Sections sections;
     Fields* section = nullptr;
@@ -100,8 +110,9 @@ Result<AwsSettings> AwsSettings::read(Environment environment, const std::string
     if (name.empty()) name = "default";
     if (name != "default" && !credentials.contains(name) && !config.contains("profile " + name)) {
         return Error{ErrorCode::kInvalidArgument,
-                     std::string{source_profile.empty() ? "AWS_PROFILE" : "source_profile"} + " names the profile '" +
-                         name + "', which is in neither AWS's credentials file nor its config file"};
+                     std::string{source_profile.empty() ? "the place or AWS_PROFILE" : "source_profile"} +
+                         " names the profile '" + name +
+                         "', which is in neither AWS's credentials file nor its config file"};
     }
     // The first section that has a key wins.
     settings.profile_ = credentials[name];

@@ -17,6 +17,8 @@ namespace millrace::storage::s3 {
 // Returns a variable's value; empty if it is not set.
 using Environment = std::function<std::string(const std::string& name)>;
 std::string process_variable(const std::string& name);
+// Chooses this profile, and hides the variables that would override it.
+Environment with_profile(Environment environment, std::string profile);
 
 // The sections of an AWS file. An indented `name = value` below `s3 =` has the key "s3.name".
 // kInvalidArgument names the line but does not quote it, because it may hold a secret.

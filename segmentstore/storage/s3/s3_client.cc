@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "segmentstore/storage/s3/s3_client.h"
 
+#include "common/base/text.h"
 #include "common/runtime/backoff.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/storage/s3/xml.h"
@@ -36,25 +37,35 @@ bool asks_to_slow_down(const Request& request, const web::HttpReply& reply) {
 
 }  // namespace
 
-Result<std::unique_ptr<Client>> Client::make(Clock& clock, Place place, Options options, std::uint64_t seed) {
-    MR_TRY(const AwsSettings settings, AwsSettings::read(options.environment));
+Result<Client::Address> Client::find_address(const Environment& environment, const std::string& bucket) {
+    MR_TRY(const AwsSettings settings, AwsSettings::read(environment));
     MR_TRY(std::string region, settings.region());
-    MR_TRY(web::Url url, settings.bucket_url(place.bucket));
-    MR_TRY(std::string kms_key, settings.kms_key());
-    if (url.scheme == "http" && !web::is_loopback(url.host)) {
-        MR_LOG_WARN("events travel to S3 in plain text; use an https endpoint", {"endpoint", url.authority()});
-    }
-    return std::unique_ptr<Client>{new Client{clock, std::move(place), std::move(options), seed, std::move(url),
-                                              std::move(region), settings.either("AWS_CA_BUNDLE", "ca_bundle"),
-                                              std::move(kms_key)}};
+    MR_TRY(web::Url url, settings.bucket_url(bucket));
+    return Address{std::move(url), std::move(region)};
 }
 
-Client::Client(Clock& clock, Place place, Options options, std::uint64_t seed, web::Url url, std::string region,
-               std::string ca_bundle, std::string kms_key)
+Client::Address Client::address() {
+    const std::lock_guard lock{address_mutex_};
+    return address_;
+}
+
+Result<std::unique_ptr<Client>> Client::make(Clock& clock, Place place, Options options, std::uint64_t seed) {
+    if (!place.profile.empty()) options.environment = with_profile(std::move(options.environment), place.profile);
+    MR_TRY(const AwsSettings settings, AwsSettings::read(options.environment));
+    MR_TRY(Address address, find_address(options.environment, place.bucket));
+    MR_TRY(std::string kms_key, settings.kms_key());
+    if (address.url.scheme == "http" && !web::is_loopback(address.url.host)) {
+        MR_LOG_WARN("events travel to S3 in plain text; use an https endpoint", {"endpoint", address.url.authority()});
+    }
+    return std::unique_ptr<Client>{new Client{clock, std::move(place), std::move(options), seed, std::move(address),
+                                              settings.either("AWS_CA_BUNDLE", "ca_bundle"), std::move(kms_key)}};
+}
+
+Client::Client(Clock& clock, Place place, Options options, std::uint64_t seed, Address address, std::string ca_bundle,
+               std::string kms_key)
     : place_{std::move(place)},
       options_{std::move(options)},
-      url_{std::move(url)},
-      region_{std::move(region)},
+      address_{std::move(address)},
       kms_key_{std::move(kms_key)},
       http_{clock, std::move(ca_bundle), "AWS_CA_BUNDLE"},
       credentials_{http_, options_.environment},
@@ -83,9 +94,10 @@ Result<web::HttpReply> Client::send(const Request& request) {
         }
         if (!again || attempts >= options_.attempts || http_.clock().now() >= last_start) {
             if (!is_answer(error)) metrics_.failures.add();
+            const web::Url url = address().url;
             return Error{error.is(ErrorCode::kTimedOut) ? ErrorCode::kFailedPrecondition : error.code(),
                          request.method + " " + (request.name ? describe(*request.name) : place_.to_string()) + " at " +
-                             url_.scheme + "://" + url_.authority() + ": " + error.detail()};
+                             url.scheme + "://" + url.authority() + ": " + error.detail()};
         }
         metrics_.retries.add();
         if (request.repeated != nullptr) *request.repeated = true;
@@ -107,19 +119,22 @@ std::chrono::milliseconds Client::silence_max(const Request& request, int attemp
 // kTimedOut means that the signature's time was wrong.
 Result<web::HttpReply> Client::attempt(const Request& request, const std::string& payload_hash, int number) {
     MR_TRY(const Credentials credentials, credentials_.get());
-    std::string path = url_.path;
+    const Address to = address();
+    const web::Url& url = to.url;
+    std::string path = url.path;
     if (request.name || path.empty())
         path += "/" + (request.name ? uri_encode(place_.prefix + *request.name, "/") : "");
     const std::string query = encode_query(request.query);
     // An error's body may be longer than a short range.
     constexpr std::size_t kErrorBytesMax = 64 * 1024;
     web::HttpRequest http{.method = request.method,
-                          .url = url_.scheme + "://" + url_.authority() + path + (query.empty() ? "" : "?" + query),
+                          .url = url.scheme + "://" + url.authority() + path + (query.empty() ? "" : "?" + query),
                           .headers = request.headers,
                           .body = request.body,
                           .reply_bytes_max = std::max(request.reply_bytes_max, kErrorBytesMax),
                           .silence_max = silence_max(request, number)};
-    http.headers["host"] = url_.authority();
+    http.headers["host"] = url.authority();
+    if (sends_md5_ && request.method == "PUT") http.headers["content-md5"] = md5_base64(request.body);
     // S3 refuses these headers on reads, and on the parts of an upload.
     const bool begins_object =
         request.method == "PUT" ? request.query.empty() : request.method == "POST" && request.query.contains("uploads");
@@ -129,7 +144,7 @@ Result<web::HttpReply> Client::attempt(const Request& request, const std::string
         http.headers["x-amz-server-side-encryption-aws-kms-key-id"] = kms_key_;
     }
     const WallTime signed_at = http_.clock().wall_now() + clock_offset_.load();
-    sign({request.method, path, query, payload_hash, region_, signed_at}, credentials, http.headers);
+    sign({request.method, path, query, payload_hash, to.region, signed_at}, credentials, http.headers);
 
     S3Metrics::requests(request.method).add();
     const MonotonicTime began = http_.clock().now();
@@ -146,14 +161,14 @@ Result<web::HttpReply> Client::attempt(const Request& request, const std::string
         if (encrypts && request.method == "PUT" &&
             !reply->header("x-amz-server-side-encryption").starts_with("aws:kms"))
             MR_LOG_WARN("the S3 server does not confirm that it encrypts with the KMS key",
-                        {"endpoint", url_.authority()});
+                        {"endpoint", url.authority()});
         return reply;
     }
     // Servers have different codes for a wrong time, so compare the clocks instead.
     if (reply->status == 400 || reply->status == 403) {
         if (std::optional<Error> skewed = correct_clock(*reply, signed_at)) return *skewed;
     }
-    return explain(request, *reply, credentials);
+    return explain(request, *reply, credentials, to.region);
 }
 
 std::optional<Error> Client::correct_clock(const web::HttpReply& reply, WallTime signed_at) {
@@ -170,7 +185,8 @@ std::optional<Error> Client::correct_clock(const web::HttpReply& reply, WallTime
     return Error{ErrorCode::kTimedOut, sentence + ", which refuses the request. Set the clock"};
 }
 
-Error Client::explain(const Request& request, const web::HttpReply& reply, const Credentials& credentials) const {
+Error Client::explain(const Request& request, const web::HttpReply& reply, const Credentials& credentials,
+                      const std::string& signed_for) {
     const Xml body{reply.body.view()};
     const bool is_error = body.root() == "Error";
     const std::string code = is_error ? web::quotable(without_secrets(body.text("Code"), credentials)) : "";
@@ -197,13 +213,23 @@ Error Client::explain(const Request& request, const web::HttpReply& reply, const
 
     std::string region = reply.header("x-amz-bucket-region");
     if (region.empty()) region = body.text("Region");
-    if (status < 500 && !region.empty() && region != region_) {
-        return because(ErrorCode::kFailedPrecondition, "the bucket is in the region " + web::quotable(region) +
-                                                           ", not in " + region_ + ". Set AWS_REGION");
+    if (status < 500 && !region.empty() && region != signed_for) {
+        const auto there = [&](const std::string& name) {
+            return name == "AWS_REGION" ? region : options_.environment(name);
+        };
+        if (Result<Address> found = find_address(there, place_.bucket)) {
+            const std::lock_guard lock{address_mutex_};
+            address_ = std::move(*found);
+            return because(ErrorCode::kUnavailable, "the bucket is in the region " + region + ", not in " + signed_for);
+        }
+    }
+    if (status == 400 && request.method == "PUT" && code != "BadDigest" && lower_case(code + message).contains("md5")) {
+        sends_md5_ = true;
+        return because(ErrorCode::kUnavailable, "the bucket demands a checksum");
     }
     if (status == 301 || code == "AuthorizationHeaderMalformed" || code == "IllegalLocationConstraintException") {
         return because(ErrorCode::kFailedPrecondition,
-                       "the bucket is not in the region " + region_ + ", or not at this endpoint. Set AWS_REGION");
+                       "the bucket is not in the region " + signed_for + ", or not at this endpoint. Set AWS_REGION");
     }
     if (code == "InvalidAccessKeyId" || code == "SignatureDoesNotMatch" || code == "InvalidToken") {
         return because(ErrorCode::kUnauthenticated, "the server does not accept the credentials from " +

@@ -50,19 +50,30 @@ public:
     std::string describe(const std::string& name) const { return place_.to_string() + "/" + name; }
 
 private:
-    Client(Clock& clock, Place place, Options options, std::uint64_t seed, web::Url url, std::string region,
-           std::string ca_bundle, std::string kms_key);
+    struct Address {
+        web::Url url;
+        std::string region;
+    };
+    static Result<Address> find_address(const Environment& environment, const std::string& bucket);
+
+    Client(Clock& clock, Place place, Options options, std::uint64_t seed, Address address, std::string ca_bundle,
+           std::string kms_key);
 
     Result<web::HttpReply> attempt(const Request& request, const std::string& payload_hash, int number);
     std::chrono::milliseconds silence_max(const Request& request, int attempt) const;
     // Adopts the server's time if it is far from ours. Returns the error for that, or nothing.
     std::optional<Error> correct_clock(const web::HttpReply& reply, WallTime signed_at);
-    Error explain(const Request& request, const web::HttpReply& reply, const Credentials& credentials) const;
+    // Adopts the region or the checksum that the reply demands, and then returns kUnavailable.
+    Error explain(const Request& request, const web::HttpReply& reply, const Credentials& credentials,
+                  const std::string& signed_for);
+    Address address();
 
     const Place place_;
     const Options options_;
-    const web::Url url_;
-    const std::string region_;
+    std::mutex address_mutex_;
+    Address address_;
+    // A bucket with Object Lock demands it. Other buckets do not, and it would take most of an upload's CPU time.
+    std::atomic<bool> sends_md5_{false};
     const std::string kms_key_;
     web::Http http_;
     CredentialSource credentials_;

@@ -9,7 +9,13 @@ Result<Place> Place::parse(std::string_view text) {
     const auto wrong = [](std::string why) { return Error{ErrorCode::kInvalidArgument, std::move(why)}; };
     if (!text.starts_with(kScheme)) return wrong("it should be s3://BUCKET/PREFIX");
     text.remove_prefix(kScheme.size());
-    Place place{std::string{text.substr(0, text.find('/'))}, ""};
+    const std::size_t at = text.substr(0, text.find('/')).rfind('@');
+    const std::string_view profile = text.substr(0, at == text.npos ? 0 : at);
+    // Other tools take KEY:SECRET there, which messages would then show.
+    if (at == 0 || profile.find(':') != text.npos)
+        return wrong("the name of a profile in AWS's files belongs before '@'");
+    if (!profile.empty()) text.remove_prefix(at + 1);
+    Place place{std::string{text.substr(0, text.find('/'))}, "", std::string{profile}};
     constexpr std::string_view kInBuckets = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-._";
     if (place.bucket.size() < 3 || place.bucket.size() > 255 ||
         place.bucket.find_first_not_of(kInBuckets) != text.npos) {
@@ -30,7 +36,7 @@ Result<Place> Place::parse(std::string_view text) {
 }
 
 std::string Place::to_string() const {
-    const std::string text = std::string{kScheme} + bucket + "/" + prefix;
+    const std::string text = std::string{kScheme} + (profile.empty() ? "" : profile + "@") + bucket + "/" + prefix;
     return text.substr(0, text.size() - 1);
 }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// s3://BUCKET/PREFIX. Pure.
+// s3://BUCKET/PREFIX, or s3://PROFILE@BUCKET/PREFIX. Pure.
 #pragma once
 
 #include <string>
@@ -14,7 +14,8 @@ struct Place {
     static constexpr std::string_view kScheme = "s3://";
 
     std::string bucket;
-    std::string prefix;  // empty, or ends with '/'
+    std::string prefix;        // empty, or ends with '/'
+    std::string profile = {};  // in AWS's files; empty: the variables decide
 
     // kInvalidArgument.
     static Result<Place> parse(std::string_view text);

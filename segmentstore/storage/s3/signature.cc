@@ -62,6 +62,14 @@ std::string sha256_hex(ByteView bytes) {
     return to_hex(digest);
 }
 
+std::string md5_base64(ByteView bytes) {
+    std::array<unsigned char, 16> digest{};
+    std::array<unsigned char, 25> text{};
+    // It fails only if OpenSSL's configuration forbids MD5. The server then refuses the request.
+    if (EVP_Digest(bytes.data(), bytes.size(), digest.data(), nullptr, EVP_md5(), nullptr) != 1) return {};
+    return {text.begin(), text.begin() + EVP_EncodeBlock(text.data(), digest.data(), digest.size())};
+}
+
 void sign(const RequestToSign& request, const Credentials& credentials, Fields& headers) {
     const std::string stamp = time_stamp(request.time);
     headers["x-amz-date"] = stamp;

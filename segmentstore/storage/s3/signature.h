@@ -26,6 +26,7 @@ std::string uri_encode(std::string_view text, std::string_view kept = {});
 // Sorted and encoded, as the signature needs it.
 std::string encode_query(const Fields& query);
 std::string sha256_hex(ByteView bytes);
+std::string md5_base64(ByteView bytes);
 
 struct RequestToSign {
     std::string_view method;
