@@ -50,6 +50,7 @@ services:
   node3: *on-s3
   node4: *on-s3
   backup: *on-s3
+  restore: *on-s3
 
 volumes:
   s3:

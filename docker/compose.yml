@@ -220,14 +220,21 @@ services:
     <<: *image
     profiles: [cli]
     entrypoint: [sh, -c, *as-admin, millrace, backup]
-    dns: 127.0.0.1
-    dns_search: .
     environment:
       MILLRACE_CONTROLLER: "node1:${NODE1_CONTROLLER_PORT:-9090},node2:${NODE2_CONTROLLER_PORT:-9091},\
         node3:${NODE3_CONTROLLER_PORT:-9092}"
       MILLRACE_STORAGE: file:/storage
       CLUSTER_SECURITY: ${CLUSTER_SECURITY:-on}
     volumes: ["storage:/storage:ro", "secrets:/secrets:ro"]
+
+  # Unlike a node, it resolves outside names: docker compose run --rm -T restore millrace restore s3://BUCKET/PREFIX
+  restore:
+    <<: *node
+    profiles: [cli]
+    restart: "no"
+    dns: []
+    environment: *node-settings
+    volumes: ["node1:/data", "storage:/storage", "secrets:/secrets"]
 
   # Prometheus and Grafana: docker compose -f docker/compose.yml --profile monitoring up -d
   monitoring-setup:
