@@ -24,6 +24,7 @@ namespace groups = client::group;
 // A visit reads a group's whole log on a connection of its own.
 constexpr std::size_t kVisitsPerRefresh = 50;
 constexpr std::size_t kVisitsAtOnce = 8;
+constexpr std::size_t kTailsAtOnce = 16;
 // A slower instance may overwrite a stored position with an older one.
 constexpr std::chrono::seconds kTrustStoredFor{30};
 
@@ -87,6 +88,62 @@ std::map<StreamName, std::uint32_t> histories_in(const records::Bookmark& bookma
 
 }  // namespace
 
+Task<Result<void>> Positions::copy_some(Listing source) {
+    MR_CO_TRY_VOID(co_await store_waiting());
+    MR_CO_TRY_VOID(co_await measure_tails());
+    MR_CO_TRY_VOID(co_await store_waiting());
+    co_return co_await copy(std::move(source), nullptr);
+}
+
+Task<Result<void>> Positions::measure_tails() {
+    const MonotonicTime began = sides_.now();
+    const auto is_pending = [](const auto& one) { return one.second.read || one.second.waiting; };
+    if (tails_ || began < tails_due_ || std::ranges::none_of(known_, is_pending)) co_return ok();
+    Cuts tails;
+    std::vector<StreamName> streams;
+    for (const auto& [from, copy] : copies_) streams.push_back(from);
+    const auto measure = [&](StreamName from) -> Task<Result<void>> {
+        MR_CO_TRY(std::optional<Offsets> tail, co_await copies_.at(from).source_tail());
+        if (tail) tails[from] = std::move(*tail);
+        co_return ok();
+    };
+    const Result<void> measured = co_await for_each_at_once(std::move(streams), measure, kTailsAtOnce);
+    // Very many streams take no more than a third of the time.
+    tails_due_ = began + 3 * std::min<std::chrono::nanoseconds>(sides_.now() - began, kTrustStoredFor);
+    if (!measured && measured.error().is(ErrorCode::kClosed)) co_return measured;
+    if (!measured && !is_final(measured.error())) co_return ok();
+    const std::string trouble = measured ? "" : kPositionsWait + measured.error().detail();
+    if (std::exchange(tails_trouble_, trouble) != trouble && !measured) sides_.context.say(trouble);
+    if (!measured) co_return ok();
+    tails_ = std::move(tails);
+    for (auto& [owner, known] : known_) {
+        if (known.read) known.waiting = std::exchange(known.read, std::nullopt);
+    }
+    co_return ok();
+}
+
+Task<Result<void>> Positions::store_waiting() {
+    // The next measurement finds out whether a copy that has ended still matters.
+    if (tails_ && std::ranges::any_of(*tails_, [this](const auto& one) { return !copies_.at(one.first).is_running(); }))
+        tails_.reset();
+    const auto is_passed = [this](const auto& one) { return copies_.at(one.first).has_passed(one.second); };
+    if (!tails_ || !std::ranges::all_of(*tails_, is_passed)) co_return ok();
+    tails_.reset();
+    std::vector<Owner> owners;
+    for (const auto& [owner, known] : known_) {
+        if (known.waiting) owners.push_back(owner);
+    }
+    const auto store_one = [this](Owner owner) -> Task<Result<void>> {
+        Known& known = known_.at(owner);
+        Position position = *std::exchange(known.waiting, std::nullopt);
+        if (known.read == position) known.read.reset();
+        if (!is_held(position)) co_return ok();
+        Result<void> stored = co_await store(owner, std::move(position), known);
+        co_return judge(owner, known, std::move(stored), nullptr);
+    };
+    co_return co_await for_each_at_once(std::move(owners), store_one, kVisitsAtOnce);
+}
+
 Task<Result<void>> Positions::copy(Listing source, Account* account) {
     const bool all = account != nullptr;
     MR_CO_TRY_VOID(co_await list(std::move(source)));
@@ -94,21 +151,26 @@ Task<Result<void>> Positions::copy(Listing source, Account* account) {
     for (auto& one : known_) owners.push_back(&one);
     const auto work = [&](std::size_t) -> Task<Result<void>> {
         auto& [owner, known] = *owners[turn_++ % owners.size()];
-        const Result<void> done = co_await visit(owner, known, all);
-        const std::string title = (owner.is_group ? "reader group " : "bookmark ") + owner.scope + "/" + owner.name;
-        if (done && all && known.reads_copies) account->copied.insert("the " + title);
-        if (done || done.error().is(ErrorCode::kClosed)) co_return done;
-        if (!is_final(done.error()) && !done.error().is(ErrorCode::kCorrupt)) co_return all ? done : ok();
-        const std::string sentence = title + " is not copied: " + done.error().detail();
-        if (all) {
-            account->lacking.emplace(Lack::kGroups, sentence);
-        } else if (std::exchange(known.reported, sentence) != sentence) {
-            sides_.context.say(sentence);
-        }
-        co_return ok();
+        Result<void> done = co_await visit(owner, known, all);
+        co_return judge(owner, known, std::move(done), account);
     };
     const std::size_t count = all ? owners.size() : std::min(owners.size(), kVisitsPerRefresh);
     co_return co_await for_each_at_once(sides_.runtime.executor, count, work, kVisitsAtOnce);
+}
+
+Result<void> Positions::judge(const Owner& owner, Known& known, Result<void> done, Account* account) {
+    const bool all = account != nullptr;
+    const std::string title = (owner.is_group ? "reader group " : "bookmark ") + owner.scope + "/" + owner.name;
+    if (done && all && known.reads_copies) account->copied.insert("the " + title);
+    if (done || done.error().is(ErrorCode::kClosed)) return done;
+    if (!is_final(done.error()) && !done.error().is(ErrorCode::kCorrupt)) return all ? done : ok();
+    const std::string sentence = title + " is not copied: " + done.error().detail();
+    if (all) {
+        account->lacking.emplace(Lack::kGroups, sentence);
+    } else if (std::exchange(known.reported, sentence) != sentence) {
+        sides_.context.say(sentence);
+    }
+    return ok();
 }
 
 Task<Result<void>> Positions::list(Listing source) {
@@ -146,6 +208,7 @@ Task<Result<void>> Positions::list(Listing source) {
 Task<Result<void>> Positions::visit(Owner owner, Known& known, bool is_last) {
     std::optional<Position> fresh = known.bookmark;
     known.reads_copies = false;
+    known.read.reset();
     if (owner.is_group) {
         MR_CO_TRY(fresh, co_await read_group(owner));
     }
@@ -160,16 +223,17 @@ Task<Result<void>> Positions::visit(Owner owner, Known& known, bool is_last) {
     }
     known.reads_copies = true;
     if (sides_.context.is_dry_run) co_return ok();
-    if (is_held(*fresh)) {
-        known.waiting.reset();
-        if (is_last) known.stored_at = sides_.now() - kTrustStoredFor;
-        co_return co_await store(std::move(owner), std::move(*fresh), known);
-    }
-    if (is_last) co_return Error{ErrorCode::kFailedPrecondition, "its position lies beyond the end of its streams"};
-    if (known.waiting && !is_held(*known.waiting)) co_return ok();
-    std::swap(fresh, known.waiting);
-    if (!fresh) co_return ok();
-    co_return co_await store(std::move(owner), std::move(*fresh), known);
+    if (is_last && !is_held(*fresh))
+        co_return Error{ErrorCode::kFailedPrecondition, "its position lies beyond the end of its streams"};
+    const bool is_stored = !is_last && known.stored == fresh && sides_.now() < known.stored_at + kTrustStoredFor;
+    const bool hurries =
+        MR_MUTANT("mirror.positions_run_ahead") || (MR_MUTANT("mirror.positions_before_output") && is_held(*fresh));
+    if (is_last || is_stored) known.waiting.reset();
+    if (is_stored) co_return ok();
+    // Before the last visit, the copies have caught up with writers that have stopped.
+    if (is_last || hurries) co_return co_await store(std::move(owner), std::move(*fresh), known);
+    known.read = std::move(fresh);
+    co_return ok();
 }
 
 // Returns the position at which the group would go on if all its readers died now.
@@ -211,9 +275,8 @@ Task<Result<std::optional<Positions::Position>>> Positions::read_group(Owner gro
 }
 
 bool Positions::is_held(const Position& position) const {
-    return MR_MUTANT("mirror.positions_run_ahead") || std::ranges::all_of(position.cuts, [this](const auto& one) {
-               return copies_.at(one.first).holds(one.second);
-           });
+    return std::ranges::all_of(position.cuts,
+                               [this](const auto& one) { return copies_.at(one.first).holds(one.second); });
 }
 
 Task<Result<void>> Positions::store(Owner owner, Position position, Known& known) {
@@ -224,7 +287,6 @@ Task<Result<void>> Positions::store(Owner owner, Position position, Known& known
                                                            other.name + ". Mirror the two scopes into different ones"};
         }
     }
-    if (known.stored == position && sides_.now() < known.stored_at + kTrustStoredFor) co_return ok();
     // Another instance may have finished the copies, and then their readers own the positions.
     for (const auto& [stream, cut] : position.cuts) {
         MR_CO_TRY(const records::Copy copy,

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Copies the positions of reader groups and bookmarks. It stores a position only once the copies hold every event
-// before it. While they lag, it keeps one position back until they have passed it.
+// Copies the positions of reader groups and bookmarks. A program writes its output before it moves its position, so
+// this class reads positions first, then the tails of all streams, and stores the positions once the copies are there.
 // Thread rule: executor-confined, one call at a time. Lifetime: the constructor's arguments outlive it.
 #pragma once
 
@@ -13,11 +13,12 @@ namespace millrace::mirror {
 
 class Positions {
 public:
-    Positions(Sides& sides, const Patterns& patterns, const std::map<StreamName, StreamCopy>& copies)
+    Positions(Sides& sides, const Patterns& patterns, std::map<StreamName, StreamCopy>& copies)
         : sides_{sides}, patterns_{patterns}, copies_{copies} {}
 
-    // Prints the trouble of a single group or bookmark.
-    Task<Result<void>> copy_some(Listing source) { return copy(std::move(source), nullptr); }
+    // Prints the trouble of a single group or bookmark. REQUIRES: the copies include all streams of `source`, which is
+    // newer than the last call.
+    Task<Result<void>> copy_some(Listing source);
     // Enters each group and bookmark in the account, and fails if a repeat may help.
     Task<Result<void>> copy_all(Listing source, Account& account) { return copy(std::move(source), &account); }
 
@@ -37,7 +38,8 @@ private:
     };
     struct Known {
         std::optional<Position> bookmark;  // as last listed
-        std::optional<Position> waiting;
+        std::optional<Position> read;      // newer than `tails_`
+        std::optional<Position> waiting;   // for `tails_`
         std::optional<Position> stored;
         MonotonicTime stored_at{};
         std::string version;  // the BookmarkVersion for the next commit on the target, or empty
@@ -46,6 +48,10 @@ private:
     };
 
     Task<Result<void>> copy(Listing source, Account* account);
+    // Reports a final error of one group or bookmark, and returns the errors that should end the call.
+    Result<void> judge(const Owner& owner, Known& known, Result<void> done, Account* account);
+    Task<Result<void>> measure_tails();
+    Task<Result<void>> store_waiting();
     Task<Result<void>> list(Listing source);
     Task<Result<void>> visit(Owner owner, Known& known, bool is_last);
     Task<Result<std::optional<Position>>> read_group(Owner group);
@@ -56,11 +62,14 @@ private:
 
     Sides& sides_;
     const Patterns& patterns_;
-    const std::map<StreamName, StreamCopy>& copies_;
+    std::map<StreamName, StreamCopy>& copies_;
     std::map<Owner, Known> known_;
     // The highest offsets in the bookmarks of each group's readers, by the group's id and generation.
     std::map<std::pair<std::string, std::int64_t>, Cuts> committed_;
     std::size_t turn_ = 0;
+    std::optional<Cuts> tails_;
+    MonotonicTime tails_due_;
+    std::string tails_trouble_;
 };
 
 }  // namespace millrace::mirror

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Goal: whatever happens to two mirrors, their servers and the network, the copy equals its source byte for byte.
-// Method: a seed scales, rolls and truncates the source before and while the mirrors run, and then finishes the copy,
-// with or without the source. Mirrors with one broken rule test the comparison itself.
+// Goal: whatever happens to two mirrors, their servers and the network, the copy equals its source byte for byte, and
+// no group is ahead of its output. Method: a seed scales, rolls and truncates the source before and while the mirrors
+// run, and then finishes the copy, with or without the source. Mirrors with one broken rule test the comparison itself.
 #include <gtest/gtest.h>
 
+#include "cli/mirror/stream_copy.h"
 #include "cli/mirror/testing/sites.h"
 #include "client/transaction/transaction_core.h"
 #include "common/telemetry/log.h"
@@ -19,6 +20,8 @@ const bool kQuiet = [] {
     return true;
 }();
 
+const StreamName kOutput{"s", "out"};
+
 class MirrorWorkload {
 public:
     explicit MirrorWorkload(std::uint64_t seed) : sites_{seed} {}
@@ -26,6 +29,7 @@ public:
     // Returns the first violation.
     std::string run() {
         sites_.must(sites_.from.create_stream(kStream, {}));
+        sites_.must(sites_.from.create_stream(kOutput, {}));
         sites_.must(groups_.create(kGroup, {.streams = {{kStream}}}));
         // With so many scales, a truncation drops old epochs.
         for (int left = random_.one_in(4) ? 70 : 0; left > 0; --left) sites_.must(sites_.scale(sites_.user.from));
@@ -75,13 +79,18 @@ private:
         for (int left = 6; left > 0; --left) (void)sites_.run(change(sites_.to));
         (void)sites_.run(move_group());
         sites_.start();
-        sites_.world.run_for(std::chrono::microseconds{random_.between(0, 100'000)});
+        sites_.world.run_for(std::chrono::microseconds{random_.between(0, 100'000)} + (random_.one_in(3) ? 2s : 0s));
         const std::string output = sites_.finish_without_source();
         const Position end = sites_.must(sites_.to.tail(kStream));
         sites_.must(sites_.write(sites_.user.from, 20, 10));
         sites_.world.run_for(5s);
-        if (!output.ends_with(end.to_string()) || sites_.must(sites_.to.tail(kStream)) != end)
+        if (!output.contains(end.to_string()) || sites_.must(sites_.to.tail(kStream)) != end)
             return "the copy does not end where the finish said: " + output;
+        const Result<GroupDescription> group = sites_.run(copied_groups_.describe(kGroup));
+        const auto needed = group ? output_before_.find(group->streams.at(0).position.offsets) : output_before_.end();
+        const Result<Position> copied = sites_.run(sites_.to.tail(kOutput));
+        if (needed != output_before_.end() && (!copied || copied->offsets.begin()->second < needed->second))
+            return "the group is ahead of its output";
         return sites_.difference(false);
     }
 
@@ -107,8 +116,12 @@ private:
         co_return co_await sites_.from.truncate(kStream, {kStream, tail.offsets});
     }
 
+    // Like a program, it writes its output first.
     Task<Result<void>> move_group() {
         MR_CO_TRY(const Position tail, co_await sites_.from.tail(kStream));
+        MR_CO_TRY_VOID(co_await sites_.write(sites_.user.from, 10, 100'000, kOutput));
+        MR_CO_TRY(const Position output, co_await sites_.from.tail(kOutput));
+        output_before_.emplace(tail.offsets, output.offsets.begin()->second);
         const GroupConfig config{.streams = {{kStream, tail}}};
         co_return co_await groups_.reset(kGroup, config);
     }
@@ -129,6 +142,8 @@ private:
     Sites sites_;
     Random& random_ = sites_.world.random();
     client::group::GroupAdmin groups_{sites_.user.from};
+    client::group::GroupAdmin copied_groups_{sites_.user.to};
+    std::map<Offsets, std::int64_t> output_before_;  // by the group's position
     std::array<Sites::Process*, 2> running_{};
 };
 
@@ -155,8 +170,8 @@ TEST(SimMirrorRun, MeetsRollsAndDroppedEpochs) {
 }
 
 TEST(SimMirrorMutants, AreCaught) {
-    for (const char* mistake :
-         {"mirror.ignore_other_instance", "mirror.scale_before_the_end", "mirror.positions_run_ahead"}) {
+    for (const char* mistake : {"mirror.ignore_other_instance", "mirror.scale_before_the_end",
+                                "mirror.positions_run_ahead", "mirror.positions_before_output"}) {
         const sim::ScopedMutant mutant{mistake};
         bool caught = false;
         for (std::uint64_t seed = 1; seed <= 100 && !caught; ++seed) caught = !MirrorWorkload{seed}.run().empty();

@@ -25,6 +25,10 @@ inline constexpr const char* kTargetMayBeLive =
     "Programs may be using it, as after a failover; then end this mirror. To mirror anew, choose another scope with "
     "--into, or delete it once nobody needs it";
 
+// Precedes the cause.
+inline constexpr const char* kPositionsWait =
+    "groups and bookmarks stay behind, because a failover would skip their output: ";
+
 // The state of one copy.
 struct Progress {
     enum class State : std::uint8_t {

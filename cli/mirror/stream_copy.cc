@@ -516,6 +516,25 @@ Task<Result<bool>> StreamCopy::is_caught_up() {
     co_return std::exchange(tail_, tail) == tail&& holds(tail);
 }
 
+Task<Result<std::optional<Offsets>>> StreamCopy::source_tail() {
+    if (is_running() ? complete_ : !copy_ || progress_.state == Progress::State::kFinished) co_return std::nullopt;
+    client::ControllerClient& source = sides_.source.controller;
+    CopyRequest request;
+    request.set_awaits_commits(true);
+    // Pravega does not know this call.
+    const Result<records::Copy> settled = co_await describe_copy(source, from_, std::move(request));
+    if (!settled && !is_final(settled.error())) co_return settled.error();
+    if (settled && settled->has_pending_commits()) co_return Error{ErrorCode::kUnavailable, "a commit is under way"};
+    const Result<Segments> current = co_await source.current_segments(from_, source.normally());
+    if (!current && current.error().is(ErrorCode::kNotFound)) co_return std::nullopt;
+    if (!current) co_return current.error();
+    if (!is_running() && copy_) co_return Error{ErrorCode::kFailedPrecondition, to_.to_string() + " has stopped"};
+    std::vector<SegmentId> ids;
+    for (const client::SegmentRange& one : *current) ids.push_back(one.id);
+    MR_CO_TRY(Offsets tail, co_await source_lengths(std::move(ids)));
+    co_return std::optional{std::move(tail)};
+}
+
 Task<Result<void>> StreamCopy::finish() {
     config_.clear();  // a slower instance may have stored an older one since
     Result<void> done = co_await look();

@@ -29,6 +29,11 @@ public:
     // Also returns false if the source has grown since the last call.
     Task<Result<bool>> is_caught_up();
     Task<Result<void>> finish();
+    // The source's tail, once its decided commits are visible. It has no segments if the source is sealed. Empty if the
+    // copy will never get more events of this source, and lacks none that it should have.
+    // kFailedPrecondition: the copy has stopped, although its source is still there.
+    Task<Result<std::optional<Offsets>>> source_tail();
+    bool has_passed(const Offsets& tail) const { return is_running() && (complete_ || (!tail.empty() && holds(tail))); }
 
     bool is_running() const { return progress_.state == Progress::State::kCopying; }
     // Whether it has stopped before it began, because the source is a topic.

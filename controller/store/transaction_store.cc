@@ -200,6 +200,19 @@ Task<Result<std::optional<records::TransactionsRecord>>> TransactionStore::peek(
     co_return std::optional{std::move(state.record)};
 }
 
+Task<Result<std::set<std::uint64_t>>> TransactionStore::pending_commits(StreamName name) {
+    // Later reads of the session are at least as fresh as this one.
+    MR_CO_TRY_VOID(co_await streams_.metadata_.stat(std::string{kRoot}, metadata::Freshness::kLatest));
+    StoredTransactions state;
+    MR_CO_TRY_VOID(co_await read(std::move(name), state));
+    std::set<std::uint64_t> numbers;
+    for (const records::TransactionRecord& one : state.record.committing()) numbers.insert(one.number());
+    for (const records::TransactionRecord& one : state.record.open()) {
+        if (one.has_binding()) numbers.insert(one.number());
+    }
+    co_return numbers;
+}
+
 Task<Result<StoredTransactions>> TransactionStore::load(StreamName name) {
     MR_CO_TRY(StoredStream stream, co_await streams_.load(name));
     const std::string stream_node = stream_path(name).node;

@@ -8,6 +8,8 @@
 // stream store outlives it.
 #pragma once
 
+#include <set>
+
 #include "controller/store/cuts.h"
 #include "controller/store/stream_store.h"
 #include "proto/records/transactions.pb.h"
@@ -56,6 +58,8 @@ public:
 
     // Returns nothing if the stream has never had a transaction.
     Task<Result<std::optional<records::TransactionsRecord>>> peek(StreamName name);
+    // The numbers of the transactions whose commit is decided, or may be, and whose events may not be visible yet.
+    Task<Result<std::set<std::uint64_t>>> pending_commits(StreamName name);
     // Errors: kNotFound (no such stream), kVersionMismatch (the stream changed during the call).
     Task<Result<StoredTransactions>> load(StreamName name);
     // Whether the stream's record is still this one. The answer may lag, as with Basis::kRecentRecord.

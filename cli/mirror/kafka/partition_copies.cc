@@ -66,6 +66,7 @@ void reach_goal(PartitionCopy& partition) {
     for (const auto& sighting : {partition.goal, partition.newest}) {
         if (!sighting || !partition.note || partition.end < sighting->bounds.end) continue;
         partition.complete_ms = std::max(partition.complete_ms, sighting->wall_ms);
+        partition.reached = std::max(partition.reached, sighting->at);
         partition.goal.reset();
     }
     if (!partition.goal && partition.newest && partition.end < partition.newest->bounds.end)
@@ -338,7 +339,10 @@ Task<Result<bool>> PartitionCopies::call(PartitionCopy& partition, wire::CopyBat
     MR_CO_TRY(const wire::BatchesCopied reply,
               co_await calls_.call(partition.topic.stream, partition.segment, std::move(request), is_retry));
     partition.note.reset();
-    if (reply.end < partition.end) partition.complete_ms = 0;
+    if (reply.end < partition.end) {
+        partition.complete_ms = 0;
+        partition.reached = {};
+    }
     if (!reply.note.empty()) {
         MR_CO_TRY(partition.note, Note::decode(reply.note));
         partition.complete_ms = std::max(partition.complete_ms, partition.note->complete_ms);

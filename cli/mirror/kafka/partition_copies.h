@@ -62,6 +62,7 @@ struct PartitionCopy {
 
     std::optional<Sighting> newest;
     std::optional<Sighting> goal;  // the oldest one that the copy has not reached
+    MonotonicTime reached;         // the time of the newest one that it has reached
     std::int64_t complete_ms = 0;  // for the next note
     std::string trouble;           // since the last append that worked
     MonotonicTime trouble_since;

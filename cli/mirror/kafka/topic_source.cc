@@ -25,6 +25,11 @@ constexpr std::chrono::seconds kContactLimit{15};
 constexpr std::size_t kGroupsAtOnce = 32;
 constexpr std::int64_t kRetryAgesMs = 300'000;
 
+struct ReadGroup {
+    SourceGroup group;
+    Result<std::vector<GroupOffset>> offsets;
+};
+
 class TopicSource final : public Source {
 public:
     TopicSource(Context context, TopicSourceOptions options, const Librdkafka& library,
@@ -38,13 +43,11 @@ public:
     Task<Result<void>> refresh() override {
         MR_CO_TRY(const Gate::Pass pass, gate_.enter());
         MR_CO_TRY_VOID(co_await survey());
-        const MonotonicTime began = clock().now();
-        if (began < groups_due_ || context_.is_dry_run) co_return ok();
-        const Result<void> copied = co_await copy_groups(nullptr);
-        // Very many groups take no more than a fifth of the time.
-        groups_due_ = began + 5 * (clock().now() - began);
-        const std::string trouble = copied ? "" : copied.error().detail();
-        if (std::exchange(groups_trouble_, trouble) != trouble && !copied && !gate_.closed()) context_.say(trouble);
+        if (context_.is_dry_run) co_return ok();
+        const Result<void> copied = co_await follow_groups();
+        if (!copied && std::exchange(groups_trouble_, copied.error().detail()) != copied.error().detail() &&
+            !gate_.closed())
+            context_.say(groups_trouble_);
         co_return ok();
     }
 
@@ -85,7 +88,8 @@ public:
         account.remarks.insert(
             "a mirror copies no ACLs, quotas or producer ids, and sees only the topics and groups "
             "that its user may describe");
-        co_return co_await copy_groups(&account);
+        MR_CO_TRY_VOID(co_await read_groups(&account));
+        co_return co_await store_groups(&account);
     }
 
     Task<Result<void>> finish() override {
@@ -191,6 +195,7 @@ private:
     // Brings the list of topics, their partitions, settings and bounds up to date.
     Task<Result<void>> survey() {
         MR_CO_TRY(const SourceTopics found, co_await ask([](SourceCluster& cluster) { return cluster.topics(); }));
+        listed_ = found;
         const bool is_first = !has_listed_target_;
         if (is_first) {
             // A copy whose source has gone would otherwise stay unfinished without a word.
@@ -394,8 +399,30 @@ private:
         co_return ok();
     }
 
-    // Tries every group, and returns the first error. With an account, a final error goes there instead.
-    Task<Result<void>> copy_groups(Account* account) {
+    // A program writes its output before it commits its offsets. So the offsets wait until all copies have reached ends
+    // that a later survey has seen.
+    Task<Result<void>> follow_groups() {
+        for (const auto& [name, topic] : topics_) {
+            if (unstored_.empty() || topic.state == Progress::State::kFinished) continue;
+            if (!topic.runs() && topic.id != 0 && listed_.contains(name))
+                co_return Error{ErrorCode::kFailedPrecondition, kPositionsWait + name + " has stopped"};
+            const auto is_behind = [this](const PartitionCopy& one) { return one.reached < groups_read_at_; };
+            if (topic.runs() &&
+                (topic.id == 0 || !topic.trouble.empty() || std::ranges::any_of(topic.partitions, is_behind)))
+                co_return ok();
+        }
+        const MonotonicTime began = clock().now();
+        Result<void> done = co_await store_groups(nullptr);
+        if (began < groups_due_) co_return done;
+        const Result<void> read = co_await read_groups(nullptr);
+        // Very many groups take no more than a fifth of the time.
+        groups_due_ = began + 5 * (clock().now() - began);
+        if (done && read) groups_trouble_.clear();
+        co_return done ? read : done;
+    }
+
+    Task<Result<void>> read_groups(Account* account) {
+        unstored_.clear();
         if (options_.groups.empty() || (running().empty() && account == nullptr)) co_return ok();
         MR_CO_TRY(std::vector<SourceGroup> groups,
                   co_await ask([](SourceCluster& cluster) { return cluster.groups(); }));
@@ -411,26 +438,36 @@ private:
                 Lack::kGroups, "--groups '" + expression + "' matches no group that the mirror's user may describe");
         }
         groups_.keep_only(groups);
-        Result<void> outcome = ok();
+        std::vector<ReadGroup> read;
         for (auto first = groups.begin(); first != groups.end();) {
             const auto last = first + std::min<std::ptrdiff_t>(kGroupsAtOnce, groups.end() - first);
             const std::vector<SourceGroup> some{std::exchange(first, last), last};
             MR_CO_TRY(auto offsets, co_await ask([&](SourceCluster& cluster) {
                           return Result<decltype(cluster.offsets(some))>{cluster.offsets(some)};
                       }));
-            const auto copy_one = [&](std::size_t i) -> Task<Result<void>> {
+            for (std::size_t i = 0; i < some.size(); ++i) {
                 if (!offsets[i] && !is_final(offsets[i].error())) doubts_cluster_ = true;
-                Result<void> copied = co_await groups_.copy(some[i], std::move(offsets[i]), topics_, account);
-                if (account != nullptr && !copied && is_final(copied.error()) &&
-                    !copied.error().is(ErrorCode::kClosed)) {
-                    account->lacking.emplace(Lack::kGroups, copied.error().detail());
-                } else if (outcome) {
-                    outcome = std::move(copied);
-                }
-                co_return ok();
-            };
-            MR_CO_TRY_VOID(co_await for_each_at_once(context_.target.runtime.executor, some.size(), copy_one));
+                read.push_back({some[i], std::move(offsets[i])});
+            }
         }
+        unstored_ = std::move(read);
+        groups_read_at_ = clock().now();
+        co_return ok();
+    }
+
+    // Tries every group, and returns the first error. With an account, a final error goes there instead.
+    Task<Result<void>> store_groups(Account* account) {
+        Result<void> outcome = ok();
+        const auto copy_one = [&](ReadGroup one) -> Task<Result<void>> {
+            Result<void> copied = co_await groups_.copy(std::move(one.group), std::move(one.offsets), topics_, account);
+            if (account != nullptr && !copied && is_final(copied.error()) && !copied.error().is(ErrorCode::kClosed)) {
+                account->lacking.emplace(Lack::kGroups, copied.error().detail());
+            } else if (outcome) {
+                outcome = std::move(copied);
+            }
+            co_return ok();
+        };
+        MR_CO_TRY_VOID(co_await for_each_at_once(std::exchange(unstored_, {}), copy_one, 16));
         co_return outcome;
     }
 
@@ -453,6 +490,9 @@ private:
     MonotonicTime settings_due_;
     MonotonicTime groups_due_;
     std::string groups_trouble_;
+    std::vector<ReadGroup> unstored_;
+    MonotonicTime groups_read_at_;
+    SourceTopics listed_;  // by the last survey
     std::map<std::string, MonotonicTime> doubted_since_;
     Gate gate_;
 };
