@@ -14,6 +14,8 @@
 #include "cli/settings_options.h"
 #include "client/control/controller_client.h"
 #include "common/base/text.h"
+#include "common/cluster/records.h"
+#include "proto/controller/methods.h"
 #include "segmentstore/storage/open/open_storage.h"
 #include "server/frontend/json_text.h"
 #include "server/node/cluster_operator.h"
@@ -61,7 +63,21 @@ Task<Result<recovery::BackupResult>> take_backup(Runtime runtime, client::Contro
     };
     request.progress = progress_printer(runtime, line);
     MR_CO_TRY(const auto source, co_await storage::open_storage(runtime, std::move(place)));
-    co_return co_await recovery::back_up(runtime, *source, std::move(request));
+    // A server with users flushes only for a caller who logs in.
+    const ClientOptions& options = line.client.options;
+    request.has_users = !options.credentials.user.empty() || !options.credentials.token_file.empty() ||
+                        !options.tls.certificate_file.empty();
+    MR_CO_TRY(recovery::BackupResult result, co_await recovery::back_up(runtime, *source, std::move(request)));
+    if (!result.damage.empty()) co_return std::move(result);
+    records::ClusterChange note;
+    note.set_version(cluster::kRecordVersion);
+    note.set_kind(records::ClusterChange::NOTE_BACKUP);
+    note.set_backup_ms(result.manifest.metadata.taken_ms);
+    const Result<std::string> noted =
+        co_await controllers.call(std::string{proto::kChangeMethod}, note.SerializeAsString());
+    if (!noted && !noted.error().is(ErrorCode::kUnsupported))
+        remark(line, "the servers' metric does not show this backup: " + noted.error().detail());
+    co_return std::move(result);
 }
 
 Result<void> check_destination(const std::string& place, const std::string& source) {

@@ -241,10 +241,11 @@ void add_maintenance_commands(CLI::App& commands, CommandLine& line, const Share
     add_wait_options(trust, *arguments);
 
     add_cluster_command(
-        commands, line, "resume-retention", "Let retention delete events again after a recovery",
+        commands, line, "resume-retention", "Let retention delete events again after a recovery or a failover",
         "A recovery restores the limits of the last saved metadata, which may be lower than the newest ones. So "
         "retention\n"
         "waits for this command, on a standalone server too. Check the limits with 'stream describe' first.\n"
+        "After 'mirror --source-lost', it waits in the streams and topics that were finished.\n"
         "Examples:\n"
         "  millrace cluster resume-retention",
         [&line] {

@@ -22,6 +22,7 @@
 #include "controller/access/guard.h"
 #include "controller/retention/retention_metrics.h"
 #include "controller/scaling/scaling_metrics.h"
+#include "controller/server/backup_age.h"
 #include "controller/time/watermark_metrics.h"
 #include "controller/transactions/transaction_metrics.h"
 #include "segmentstore/log/bookie/bookie_metrics.h"
@@ -60,6 +61,7 @@ std::vector<telemetry::MetricAbout> every_metric() {
     const server::NodeMetrics node;
     const server::NodeProcessMetrics node_process;
     tiering::untiered_age_gauge(ContainerId{0});
+    controller::BackupAge::gauge();
     server::publish_version();
     server::publish_space("data", {});
     server::rest::Sampler::describe_metrics();

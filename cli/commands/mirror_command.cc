@@ -39,7 +39,6 @@ struct MirrorArguments {
     bool dry_run = false;
     std::vector<std::string> accepted;
     bool source_lost = false;
-    bool keep_all = false;
     bool keep_truncated = false;
     std::optional<std::string> metrics;
     int status_seconds = 10;
@@ -100,7 +99,6 @@ Result<void> check_mirror_arguments(const MirrorArguments& arguments) {
         return invalid("give --into a scope");
     if (arguments.source_lost && arguments.dry_run) return invalid("--dry-run needs the source, so omit --source-lost");
     if (arguments.source_lost && !arguments.finish) return invalid("--source-lost needs --finish");
-    if (arguments.keep_all && !arguments.source_lost) return invalid("--keep-all needs --source-lost");
     if (has_events && !arguments.source_lost && arguments.from.value_or("").empty())
         return invalid("give --from, the address of the source");
     return ok();
@@ -171,7 +169,7 @@ private:
             context().say("the registry of " + patterns_.into() + " is not mirrored any more");
         }
         if (arguments_.streams.empty() && arguments_.topics.empty()) co_return ok();
-        co_return co_await mirror::finish_without_source(context(), patterns_, arguments_.keep_all);
+        co_return co_await mirror::finish_without_source(context(), patterns_);
     }
 
     Task<Result<std::vector<std::unique_ptr<mirror::Source>>>> make_sources(Runtime runtime) {
@@ -261,8 +259,6 @@ void add_mirror_command(CLI::App& root, CommandLine& line) {
         ->allow_extra_args(false);
     command->add_flag("--source-lost", arguments->source_lost,
                       "With --finish: do not wait for the source, and print where each mirror stream or topic ends");
-    command->add_flag("--keep-all", arguments->keep_all,
-                      "With --source-lost: remove the topics' retention limits first");
     command->add_flag("--keep-truncated", arguments->keep_truncated, "Do not copy the source's truncations");
     add_text_option(*command, "--metrics", arguments->metrics, "Serve /metrics at this address, without a login")
         ->type_name("HOST:PORT");

@@ -50,8 +50,10 @@ Task<Result<records::Copy>> change_copy(client::ControllerClient& controller, St
     return call_for_copy(controller, proto::kChangeCopyMethod, std::move(stream), std::move(request));
 }
 
-Task<Result<records::Copy>> finish_copy(client::ControllerClient& controller, StreamName stream, std::uint64_t id) {
+Task<Result<records::Copy>> finish_copy(client::ControllerClient& controller, StreamName stream, std::uint64_t id,
+                                        bool holds_retention) {
     records::CopyRequest request;
+    request.set_holds_retention(holds_retention);
     request.set_id(id);
     request.set_change(records::CopyRequest::FINISH);
     return change_copy(controller, std::move(stream), std::move(request));

@@ -23,7 +23,8 @@ Task<Result<records::Copy>> create_copy(client::ControllerClient& controller, St
 // Changes nothing if the copy is finished.
 Task<Result<records::Copy>> change_copy(client::ControllerClient& controller, StreamName stream,
                                         records::CopyRequest request);
-Task<Result<records::Copy>> finish_copy(client::ControllerClient& controller, StreamName stream, std::uint64_t id);
+Task<Result<records::Copy>> finish_copy(client::ControllerClient& controller, StreamName stream, std::uint64_t id,
+                                        bool holds_retention = false);
 
 // The names of all streams in the existing scopes that the patterns match, by scope.
 using Listing = std::map<std::string, std::vector<std::string>>;

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/mirror/lost_source.h"
 
-#include <algorithm>
-
 #include "cli/mirror/batch_calls.h"
 #include "cli/mirror/copy_calls.h"
 #include "cli/mirror/finished_copy.h"
@@ -12,7 +10,6 @@
 #include "common/base/text.h"
 #include "common/model/copy.h"
 #include "common/model/offset_gap.h"
-#include "common/model/topic_limits.h"
 #include "common/runtime/at_once.h"
 #include "proto/records/topic_calls.pb.h"
 
@@ -38,23 +35,8 @@ Task<Result<std::int64_t>> skip_lost_offsets(BatchCalls& calls, StreamName strea
     co_return found.end;
 }
 
-Task<Result<void>> lift_limits(client::ClientCore& target, records::TopicRequest request, const records::Topic& topic) {
-    // A copy takes new limits only from a mirror, which this field shows.
-    request.set_size_rule(records::SIZE_OF_PARTITION);
-    request.set_id(topic.id());
-    for (const records::Topic::Setting& setting : topic.settings()) {
-        if (std::ranges::count(kLimitSettings, setting.name()) == 0) continue;
-        records::TopicRequest::Change& change = *request.add_settings();
-        change.set_name(setting.name());
-        change.set_value("-1");
-    }
-    MR_CO_TRY_VOID(co_await client::ask(target.controller, proto::kChangeTopicMethod, std::move(request)));
-    co_return ok();
-}
-
 // Leaves a gap in each partition, and says where the copied records end.
-Task<Result<std::string>> end_topic(const Context& context, BatchCalls& calls, StreamName stream, std::string name,
-                                    bool keeps_all) {
+Task<Result<std::string>> end_topic(const Context& context, BatchCalls& calls, StreamName stream, std::string name) {
     client::ClientCore& target = context.target;
     records::TopicRequest request;
     request.set_scope(stream.scope);
@@ -62,7 +44,6 @@ Task<Result<std::string>> end_topic(const Context& context, BatchCalls& calls, S
     request.set_with_offsets(true);
     MR_CO_TRY(const records::Topic topic,
               co_await client::ask(target.controller, proto::kDescribeTopicMethod, request));
-    if (keeps_all) MR_CO_TRY_VOID(co_await lift_limits(target, request, topic));
     std::vector<std::string> ends(static_cast<std::size_t>(topic.partitions_size()));
     const std::int64_t now_ms = target.runtime.clock.wall_now().time_since_epoch().count();
     const auto end_partition = [&](std::size_t index) -> Task<Result<void>> {
@@ -90,10 +71,11 @@ Task<Result<std::string>> end_of_stream(client::ClientCore& target, StreamName s
 
 }  // namespace
 
-Task<Result<void>> finish_without_source(Context context, Patterns patterns, bool keeps_all) {
+Task<Result<void>> finish_without_source(Context context, Patterns patterns) {
     client::ClientCore& target = context.target;
     MR_CO_TRY(std::vector<StreamName> streams, co_await list_possible_copies(target.controller, patterns));
     bool matched = false;
+    bool holds = false;
     BatchCalls calls{target};
     const auto finish = [&](StreamName stream) -> Task<Result<void>> {
         const Result<records::Copy> copy = co_await describe_copy(target.controller, stream);
@@ -113,9 +95,10 @@ Task<Result<void>> finish_without_source(Context context, Patterns patterns, boo
         }
         for (const records::CopySkip& skip : copy->skipped()) context.say(describe_skip(copy->topic(), skip));
         Result<std::string> end = std::string{};
-        if (is_topic) end = co_await end_topic(context, calls, stream, copy->topic(), keeps_all);
+        if (is_topic) end = co_await end_topic(context, calls, stream, copy->topic());
         if (!end) co_return end.error();
-        MR_CO_TRY_VOID(co_await finish_copy(target.controller, stream, copy->id()));
+        MR_CO_TRY(const records::Copy ended, co_await finish_copy(target.controller, stream, copy->id(), true));
+        holds = holds || ended.holds_retention();
         if (!is_topic) end = co_await end_of_stream(target, stream);
         if (!end) end = "its end is unknown: " + end.error().detail();
         const std::string state = copy->sealed() ? std::string{"but "} + kStaysSealed : "and takes writers now";
@@ -124,6 +107,11 @@ Task<Result<void>> finish_without_source(Context context, Patterns patterns, boo
     };
     const Result<void> finished = co_await for_each_at_once(std::move(streams), finish, kFinishesAtOnce);
     co_await calls.close();
+    if (holds) {
+        context.say(
+            "retention waits in these streams and topics. Create their subscribers, and then run 'millrace cluster "
+            "resume-retention'");
+    }
     if (matched || !finished) co_return finished;
     co_return Error{ErrorCode::kNotFound,
                     "the target has no mirror stream or topic that matches. Check the patterns and --into"};

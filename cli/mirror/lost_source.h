@@ -9,7 +9,7 @@
 namespace millrace::mirror {
 
 // Makes each matching copy an ordinary stream, and says where it ends. Safe to repeat. kNotFound: no copy matches.
-// With `keeps_all`, topics lose their limits first.
-Task<Result<void>> finish_without_source(Context context, Patterns patterns, bool keeps_all = false);
+// Their retention then waits for an operator.
+Task<Result<void>> finish_without_source(Context context, Patterns patterns);
 
 }  // namespace millrace::mirror

@@ -6,6 +6,7 @@
 #include "cli/mirror/copy_calls.h"
 #include "cli/mirror/stream_copy.h"
 #include "cli/mirror/testing/sites.h"
+#include "client/control/call_into.h"
 #include "client/transaction/transaction_core.h"
 #include "common/model/copy.h"
 #include "common/telemetry/metrics.h"
@@ -374,6 +375,44 @@ TEST_F(Mirror, CopiesGroupsAndBookmarksIntoAnotherScope) {
     update(user.to, copy, {AddReader{"x"}, Acquire{"x", other}, Release{"x", other, 18}, RemoveReader{"x"}});
     world.run_for(40s);
     EXPECT_EQ(copied().streams.at(0).position, *Position::parse("other/t:0.0@36"));
+}
+
+TEST_F(Mirror, GroupsWaitForAStoppedCopyUntilItsSourceIsGone) {
+    const StreamName output{"s", "out"};
+    must(from.create_stream(output, {}));
+    Process& process = start();
+    world.run_for(5s);
+    must(to.seal(output));
+    must(to.remove(output));
+    must(write(user.from, 2, 10, output));
+    client::group::GroupAdmin groups{user.from};
+    must(groups.create(kGroup, {.streams = {{kStream}}}));
+    world.run_for(20s);
+    client::group::GroupAdmin copies{user.to};
+    EXPECT_FALSE(run(copies.describe(kGroup)));
+    EXPECT_TRUE(says(process.output, "a failover would skip their output: s/out has stopped"));
+    must(from.seal(output));
+    must(from.remove(output));
+    world.run_for(5s);
+    EXPECT_TRUE(run(copies.describe(kGroup)));
+}
+
+TEST_F(Mirror, RetentionWaitsAfterAFailoverUntilANewerCallResumesIt) {
+    must(from.update_configuration(kStream, {.retention = {RetentionPolicy::By::kBytes, 100, 100}}));
+    copy_a_while();
+    const auto early = must(client::ask(user.to.controller, proto::kTicketMethod, records::NoFields{}));
+    EXPECT_TRUE(says(finish_without_source(), "resume-retention"));
+    must(write(user.to, 100, 100));
+    const Position head = must(to.head(kStream));
+    const auto channel = user.rpc.channel({"new-server", testing::SimServers::kControllerPort});
+    must(channel->call(proto::kResumeRetentionMethod.path(), early.SerializeAsString(),
+                       Deadline::after(world.clock(), 10s)));
+    run(channel->close());
+    world.run_for(5min);
+    EXPECT_EQ(must(to.head(kStream)), head);
+    must(client::ask(user.to.controller, proto::kResumeRetentionMethod, records::ChangeFields{}));
+    world.run_for(5min);
+    EXPECT_NE(must(to.head(kStream)), head);
 }
 
 TEST_F(Mirror, CopyMayBeginAtAnyChunkAndRefusesEpochsThatDoNotFit) {

@@ -156,6 +156,8 @@ Result<void> apply_to(ClusterState& state, const Change& change, std::size_t apa
         case Change::Kind::kRemoveUnknown:
             ++state.settings.chores[chore_of(change).value()];
             return ok();
+        case Change::Kind::kNoteBackup:
+            return ok();
         case Change::Kind::kRollCall:
             break;
     }
@@ -217,6 +219,8 @@ std::string describe(const Change& change) {
             return "the containers list their lost events";
         case Change::Kind::kAcceptLosses:
             return "the containers give up their lost events";
+        case Change::Kind::kNoteBackup:
+            return "a backup is complete";
         case Change::Kind::kRollCall:
             break;
     }

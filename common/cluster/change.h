@@ -31,7 +31,8 @@ struct Change {
         kRemoveUnknown,
         kVerifyStorage = 30,
         kListLosses,
-        kAcceptLosses
+        kAcceptLosses,
+        kNoteBackup = 40
     };
 
     Kind kind = Kind::kRollCall;

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "controller/retention/hold.h"
 
+#include "controller/store/stream_store.h"
+
 namespace millrace::controller::retention {
 
 Task<Result<void>> Hold::read() {
@@ -18,11 +20,18 @@ Task<bool> Hold::wait() {
     co_return !stopped_;
 }
 
-Task<Result<void>> Hold::release() {
-    // The disk may have filled while retention waited.
-    std::vector<metadata::Operation> removal{metadata::Remove{std::string{kPath}, metadata::kAnyVersion}};
-    const Result<metadata::ChangeId> removed = co_await store_.multi(std::move(removal), Purpose::kMakesRoom);
-    if (!removed && !removed.error().is(ErrorCode::kNotFound)) co_return removed.error();
+Task<Result<void>> Hold::release(std::uint64_t ticket) {
+    std::vector<metadata::Remove> nodes{{std::string{kPath}, metadata::kAnyVersion}};
+    const std::string path{store::kFailoverHold};
+    MR_CO_TRY(const auto failover, co_await store_.stat(path, metadata::Freshness::kLatest));
+    if (failover && (ticket == 0 || std::cmp_greater(ticket, failover->changed.number())))
+        nodes.push_back({path, failover->version});
+    for (const metadata::Remove& node : nodes) {
+        // The disk may have filled while retention waited.
+        std::vector<metadata::Operation> removal{node};
+        const Result<metadata::ChangeId> removed = co_await store_.multi(std::move(removal), Purpose::kMakesRoom);
+        if (!removed && !removed.error().is(ErrorCode::kNotFound)) co_return removed.error();
+    }
     is_held_ = false;
     changed_.notify_all();
     co_return ok();

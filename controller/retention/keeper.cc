@@ -106,6 +106,10 @@ Task<Result<Keeper::Visit>> Keeper::keep(StreamName name) {
     }
     if (!store::has_retention(stream->record)) co_return Visit{.has_policy = false};
     if (stream->record.state() == StreamRecord::CREATING) co_return Visit{};
+    if (stream->record.failed_over()) {
+        MR_CO_TRY(const bool is_held, co_await store_.holds_failovers());
+        if (is_held) co_return Visit{.is_spared = true};
+    }
     MR_CO_TRY(const SharedSubscribers subscribers, co_await store_.subscribers());
     const metadata::Version version = stream->version;
     const auto shared = std::make_shared<const store::StoredStream>(std::move(*stream));

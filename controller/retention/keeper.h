@@ -48,6 +48,7 @@ public:
         std::uint64_t nonce = 0;                            // the stream's
         std::optional<stream::ReaderGroupName> kept_for{};  // this group holds truncation back
         std::optional<Error> obstacle{};                    // the stream keeps more because of this error
+        bool is_spared = false;                             // by the hold of a failover
     };
 
     // Skips a stream that was deleted, has lost its policy, or changes during the call.

@@ -60,6 +60,7 @@ Task<void> Retention::round() {
     auto tally = std::make_shared<Tally>();
     const Result<void> listed = co_await keep_all(tally);
     if (stopped_) co_return;
+    spares_failovers_ = tally->has_spared;
     metrics_.streams.set(static_cast<double>(watched_.size()));
     const auto is_kept = [](const auto& one) { return one.second.kept_for_readers; };
     metrics_.kept_for_readers.set(static_cast<double>(std::ranges::count_if(watched_, is_kept)));
@@ -199,6 +200,7 @@ Task<void> Retention::keep_some(std::vector<StreamName> streams, std::shared_ptr
             found->second.transactions = store::active_node_of(stream, visit->nonce);
             found->second.kept_for_readers = visit->kept_for.has_value();
         }
+        if (visit && visit->is_spared) tally->has_spared = true;
         if (visit && visit->kept_for) warn_kept(stream, *visit->kept_for);
         if (stopped_) co_return ok();
         if (visit && visit->obstacle && obstacles_.line(runtime_.clock.now())) {

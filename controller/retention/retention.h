@@ -46,8 +46,11 @@ public:
     // While held, only the age clock runs. The release begins a round.
     void set_held(bool is_held) {
         is_held_ = is_held;
+        spares_failovers_ = false;
         stopping_.notify_all();
     }
+    // Whether the last round has met the hold of a failover.
+    bool spares_failovers() const { return spares_failovers_; }
     // Visits the streams of this controller's share that need it.
     Task<void> round();
     const AgeClock& age_clock() const { return age_clock_; }
@@ -60,6 +63,7 @@ public:
 private:
     // The results of a round.
     struct Tally {
+        bool has_spared = false;
         std::size_t failed = 0;
         std::optional<std::string> first_failed;
         std::optional<Error> error;
@@ -102,6 +106,7 @@ private:
     RateLimit obstacles_{std::chrono::minutes{1}};
     std::set<StreamName> warned_kept_;
     bool is_held_ = false;
+    bool spares_failovers_ = false;
     bool stopped_ = false;
     Signal stopping_;
     Gate gate_;

@@ -15,6 +15,7 @@
 #include "controller/scaling/scaler.h"
 #include "controller/schemas/registry.h"
 #include "controller/segments/wire_segments.h"
+#include "controller/server/backup_age.h"
 #include "controller/server/cluster_share.h"
 #include "controller/server/node_facts.h"
 #include "controller/server/overview.h"
@@ -32,6 +33,8 @@
 namespace millrace::controller {
 
 namespace {
+
+constexpr Feature kBackupAge{7};
 
 constexpr std::chrono::seconds kForwardTime{3};
 
@@ -154,7 +157,10 @@ public:
     }
 
     Endpoint local() const override { return server_->local(); }
-    std::string retention_trouble() const override { return hold_.is_held() ? retention::Hold::kReason : ""; }
+    std::string retention_trouble() const override {
+        if (hold_.is_held()) return retention::Hold::kReason;
+        return retention_.spares_failovers() ? retention::Hold::kFailoverReason : "";
+    }
     void report_load(const cluster::LoadReport& report) override {
         scaler_.report(report);
         retention_.report(report);
@@ -185,6 +191,7 @@ public:
         });
         workers_->stop();
         hold_.stop();
+        backup_age_.stop();
         retention_.stop();
         scaler_.stop();
         stores_.topology->stop();
@@ -228,6 +235,7 @@ private:
             if (!hold_.is_held()) co_return;
             if (co_await hold_.wait()) retention_.set_held(false);
         });
+        gate_.spawn(runtime_.executor, [this] { return backup_age_.run(); });
         watermarks_.start(options_.watermark_period);
         tidying_.start();
         if (!options_.cluster) return;
@@ -244,7 +252,9 @@ private:
     }
 
     Task<Result<records::NoFields>> resume_retention(records::ChangeFields request) {
-        if (!request.dry_run()) MR_CO_TRY_VOID(co_await hold_.release());
+        if (request.dry_run()) co_return records::NoFields{};
+        MR_CO_TRY_VOID(co_await hold_.release(request.ticket()));
+        retention_.set_held(false);
         co_return records::NoFields{};
     }
 
@@ -260,6 +270,11 @@ private:
     Task<Result<std::string>> change(rpc::Request call) {
         MR_CO_TRY(const cluster::Change asked, cluster::decode_change(call.body));
         MR_CO_TRY(const records::ClusterChange request, proto::parse_request(proto::kChangeMethod, call));
+        if (asked.kind == cluster::Change::Kind::kNoteBackup) {
+            if (!request.dry_run() && store_.allows(kBackupAge))
+                MR_CO_TRY_VOID(co_await backup_age_.note(request.backup_ms(), request.ticket()));
+            co_return co_await status();
+        }
         const std::optional<cluster::Chore> chore = chore_of(asked);
         if (!chore || options_.chores == nullptr)
             co_return co_await change_cluster(runtime_.clock, options_.cluster.value_or(ClusterRole{}).view, asked,
@@ -328,6 +343,7 @@ private:
     NodeFacts facts_;
     retention::Retention retention_;
     retention::Hold hold_{change_log_, runtime_.clock};
+    BackupAge backup_age_{change_log_, runtime_.clock};
     scaling::Scaler scaler_;
     RatesGatherer rates_;
     time::Watermarks watermarks_;

@@ -17,6 +17,7 @@
 #include "controller/store/histories.h"
 #include "controller/store/paths.h"
 #include "controller/store/records.h"
+#include "controller/store/transaction_store.h"
 #include "proto/records/copy_calls.pb.h"
 
 namespace millrace::controller::service {
@@ -25,6 +26,8 @@ namespace {
 
 using records::CopyRequest;
 using CopySegments = google::protobuf::RepeatedPtrField<records::CopySegment>;
+
+constexpr Feature kFailoverHoldsRetention{7};
 
 Error misfit_copy(const std::string& why) {
     return {ErrorCode::kInvalidArgument, "the source's history does not fit a stream: " + why};
@@ -170,6 +173,26 @@ Task<Result<void>> end_followed_histories(store::StreamStore& streams, segments:
     co_return ok();
 }
 
+// Returns false if a commit that was decided before the call is still not visible after a short time.
+Task<Result<bool>> await_commits(store::StreamStore& streams, Clock& clock, StreamName name) {
+    const Deadline deadline = Deadline::after(clock, std::chrono::seconds{1});
+    store::TransactionStore transactions{streams};
+    MR_CO_TRY(std::set<std::uint64_t> awaited, co_await transactions.pending_commits(name));
+    while (!awaited.empty() && !deadline.passed(clock)) {
+        co_await sleep_for(clock, std::chrono::milliseconds{50});
+        MR_CO_TRY(const std::set<std::uint64_t> pending, co_await transactions.pending_commits(name));
+        std::erase_if(awaited, [&pending](std::uint64_t number) { return !pending.contains(number); });
+    }
+    co_return awaited.empty();
+}
+
+// The hold comes before the record that ends the copy, so retention never sees the stream without it.
+Task<Result<void>> hold_retention_of(store::StreamStore& streams, StreamRecord& now) {
+    if (!store::has_retention(now) || !streams.allows(kFailoverHoldsRetention)) co_return ok();
+    now.set_failed_over(true);
+    co_return co_await streams.hold_failovers();
+}
+
 records::CopySegment& add_copy_segment(const records::SegmentRecord& segment, CopySegments& to) {
     records::CopySegment& added = *to.Add();
     added.set_id(store::to_segment(segment).id.value);
@@ -184,6 +207,7 @@ Task<Result<records::Copy>> copy_reply(store::StreamStore& streams, StreamName n
     records::Copy copy;
     copy.set_source(record.copied_from());
     copy.set_finished(!record.has_copy());
+    copy.set_holds_retention(record.failed_over());
     copy.set_sealed(record.state() == StreamRecord::SEALED);
     copy.set_id(record.nonce());
     copy.set_epoch(shared->current_epoch());
@@ -235,6 +259,10 @@ Task<Result<records::Copy>> Service::create_copy(CopyRequest request) {
 
 Task<Result<records::Copy>> Service::describe_copy(CopyRequest request) {
     MR_CO_TRY(const StreamName name, copy_name(request));
+    bool is_settled = true;
+    if (request.awaits_commits()) {
+        MR_CO_TRY(is_settled, co_await await_commits(store_, runtime_.clock, name));
+    }
     MR_CO_TRY(store::StoredStream stream, co_await store_.load(name));
     if (busy(stream.record)) {
         MR_CO_TRY_VOID(co_await engine_.settled(name, workflow_deadline()));
@@ -245,6 +273,7 @@ Task<Result<records::Copy>> Service::describe_copy(CopyRequest request) {
         MR_CO_TRY(reaches, co_await find_reaches(segments_, name, stream.record, request, workflow_deadline()));
     }
     MR_CO_TRY(records::Copy copy, co_await copy_reply(store_, name, std::move(stream)));
+    copy.set_has_pending_commits(!is_settled);
     copy.mutable_reaches()->Add(reaches.begin(), reaches.end());
     co_return copy;
 }
@@ -276,6 +305,7 @@ Task<Result<records::Copy>> Service::change_copy(CopyRequest request) {
             if (request.change() == CopyRequest::FINISH && !request.dry_run()) {
                 MR_CO_TRY_VOID(co_await settle_copied_ages(segments_, name, now, deadline));
                 MR_CO_TRY_VOID(co_await end_followed_histories(store_, segments_, runtime_.clock, name, *stream, now));
+                if (request.holds_retention()) MR_CO_TRY_VOID(co_await hold_retention_of(store_, now));
             }
         }
         if (!changes) {

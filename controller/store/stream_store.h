@@ -78,6 +78,8 @@ struct TopicChanges {
 };
 
 inline constexpr std::size_t kPageNames = 1000;
+// While this node exists, retention spares the streams that have `failed_over`.
+inline constexpr std::string_view kFailoverHold = "/controller/failover";
 
 class StreamStore {
 public:
@@ -101,6 +103,10 @@ public:
 
     // Returns a proto::Ticket for a client's next change.
     Task<Result<std::uint64_t>> new_ticket();
+
+    // Creates or renews kFailoverHold.
+    Task<Result<void>> hold_failovers();
+    Task<Result<bool>> holds_failovers();
 
     // Errors: kAlreadyExists; those of creation_checks().
     Task<Result<void>> create_scope(std::string scope, records::ScopeRecord record, std::uint64_t ticket = 0);

@@ -9,6 +9,20 @@
 namespace millrace::controller::store {
 
 // A read could return an old id. The id of a write exceeds those of all changes that have ended.
+Task<Result<void>> StreamStore::hold_failovers() {
+    Result<metadata::ChangeId> written = co_await metadata_.create(std::string{kFailoverHold}, "");
+    if (!written && written.error().is(ErrorCode::kAlreadyExists))
+        written = co_await metadata_.set(std::string{kFailoverHold}, "", metadata::kAnyVersion);
+    if (written) co_return ok();
+    co_return written.error().is(ErrorCode::kNotFound) ? Error{ErrorCode::kUnavailable, "retention is being resumed"}
+                                                       : written.error();
+}
+
+Task<Result<bool>> StreamStore::holds_failovers() {
+    MR_CO_TRY(const std::optional<metadata::Stat> node, co_await metadata_.stat(std::string{kFailoverHold}));
+    co_return node.has_value();
+}
+
 Task<Result<std::uint64_t>> StreamStore::new_ticket() {
     if (MR_MUTANT("controller.no_tickets")) co_return std::uint64_t{0};
     Operations operations{metadata::Set{std::string{kIntents}, ""}};

@@ -123,6 +123,15 @@ groups:
           summary: "Long-term storage lacks changes of {{ $labels.instance }} that are over 30 minutes old."
           runbook: docs/troubleshooting.md#millracestoragebehind
 
+      # Every controller reports the age, from the first backup on.
+      - alert: MillraceBackupOld
+        expr: min by (job) (millrace_controller_backup_age_seconds) > 36 * 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last good backup of {{ $labels.job }} is over 36 hours old."
+          runbook: docs/troubleshooting.md#millracebackupold
+
       - alert: MillraceDiskSlow
         expr: histogram_quantile(0.99, rate(millrace_log_journal_commit_seconds_bucket[5m])) > 0.25
         for: 10m

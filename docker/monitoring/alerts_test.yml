@@ -291,6 +291,23 @@ tests:
               summary: Long-term storage lacks changes of bad that are over 30 minutes old.
               runbook: docs/troubleshooting.md#millracestoragebehind
 
+  - name: MillraceBackupOld
+    interval: 1m
+    input_series:
+      - series: 'millrace_controller_backup_age_seconds{job="millrace", instance="one"}'
+        values: 130000+60x20
+      - series: 'millrace_controller_backup_age_seconds{job="millrace-good", instance="one"}'
+        values: 90000+60x20
+    alert_rule_test:
+      - {eval_time: 4m, alertname: MillraceBackupOld, exp_alerts: []}
+      - eval_time: 6m
+        alertname: MillraceBackupOld
+        exp_alerts:
+          - exp_labels: {severity: warning, job: millrace}
+            exp_annotations:
+              summary: The last good backup of millrace is over 36 hours old.
+              runbook: docs/troubleshooting.md#millracebackupold
+
   - name: MillraceDiskSlow
     interval: 1m
     input_series:

@@ -121,8 +121,7 @@ MR_OWN_CALL(kFindSchemasMethod, findSchemas, SchemaRequest, SchemaReply, kNone, 
 MR_OWN_CALL(kRatesMethod, getRates, RatesRequest, Rates, kNone, kLogin, kListsReadable, kReads, kNo)
 MR_OWN_CALL(kReportLoadMethod, reportLoad, LoadReport, LoadReply, kNone, kNode, kAlways, kReads, kNo)
 MR_OWN_CALL(kShareUsageMethod, shareUsage, OwnFormat, OwnFormat, kNone, kNode, kAlways, kReads, kNo)
-// Identity: the hold, which only a restore or recovery of the stopped server begins.
-MR_OWN_CALL(kResumeRetentionMethod, resumeRetention, ChangeFields, NoFields, kReadUpdate, kRoot, kAlways, kOwn, kYes)
+MR_OWN_CALL(kResumeRetentionMethod, resumeRetention, ChangeFields, NoFields, kReadUpdate, kRoot, kAlways, kTicket, kYes)
 MR_OWN_CALL(kAgeClockMethod, getAgeClock, SafeTime, AgeClockRecord, kNone, kNode, kAlways, kReads, kNo)
 MR_OWN_CALL(kDescribePartitionsMethod, describePartitions, PartitionsRequest, PartitionsReply, kNone, kNode, kAlways,
             kReads, kNo)

@@ -247,6 +247,12 @@ Task<Result<Cluster>> join_cluster(Runtime runtime, metadata::Sessions& sessions
             Joining joining{runtime, session, request};
             MR_CO_TRY(const bool ledgers, co_await joining.has_bookkeeper_root());
             MR_CO_TRY(Cluster cluster, co_await joining.run());
+            if (cluster.settings.had_users() && request.lacks_security_setting) {
+                co_return refuse(
+                    "this cluster comes from a backup of a server with users, but the setting security is missing. Add "
+                    "'--security on', or '--security off' to let everybody who reaches the ports read, write and "
+                    "delete everything");
+            }
             if (!ledgers && cluster.storage) MR_CO_TRY_VOID(co_await joining.make_bookkeeper_root());
             co_return cluster;
         });

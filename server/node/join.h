@@ -39,6 +39,7 @@ struct ClusterRequest {
     bool acks_given = false;
     // For a new cluster only: `millrace cluster set log` changes it later.
     cluster::LogKind log = cluster::LogKind::kBuiltIn;
+    bool lacks_security_setting = false;
     // If set, a node or an import creates a cluster only after this has succeeded. A recovery does not ask.
     std::function<Task<Result<void>>()> admit_new{};
 };

@@ -47,6 +47,10 @@ public:
             }
             MR_CO_TRY_VOID(co_await flush());
         }
+        // Protobuf merges messages that follow each other.
+        records::ClusterSettings added;
+        added.set_had_users(request_.has_users);
+        manifest_.metadata.settings += added.SerializeAsString();
         MR_CO_TRY_VOID(co_await pruner_->add_backup(manifest_, saver_->present()));
         damage_.insert(saver_->damage().begin(), saver_->damage().end());
         damage_.insert(pruner_->damage().begin(), pruner_->damage().end());

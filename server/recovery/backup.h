@@ -13,6 +13,7 @@ namespace millrace::recovery {
 struct BackupRequest {
     std::string backups;        // the place
     std::size_t keep = 0;       // removes all but this many backups and the newest complete one; 0 keeps all
+    bool has_users = false;     // the restored servers then need the setting `security`
     bool verifies_all = false;  // reads all earlier copies that the backup uses, and not only a share
     // kCorrupt and kFailedPrecondition name damage that the flush has met.
     std::function<Task<Result<void>>()> flush;

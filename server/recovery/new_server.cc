@@ -70,6 +70,10 @@ Task<Result<std::uint32_t>> fill_directory(Runtime runtime, metadata::MetadataSt
         logs.push_back(std::move(stored.record));
     }
     MR_CO_TRY(format.journal, co_await write_journal(runtime, directory, std::move(logs)));
+    if (cluster.finished()->had_users()) {
+        MR_CO_TRY_VOID(co_await runtime.disk.open(directory + "/had-users", {.mode = OpenMode::kCreate}));
+        MR_CO_TRY_VOID(co_await runtime.disk.sync_directory(directory));
+    }
     MR_CO_TRY_VOID(co_await segmentstore::write_store_format(runtime, directory, format));
     // If the format file is lost later, the directory must not look unfinished. The logs' records keep the generation.
     MR_CO_TRY_VOID(co_await store.set(std::string{cluster::kSettingsPath}, "", metadata::kAnyVersion));

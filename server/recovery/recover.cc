@@ -175,6 +175,7 @@ private:
         do settings = server::new_cluster_settings(runtime_, wanted, id);
         while (settings.first_ledger() == old_.first_ledger());
         if (!request_.log_given) settings.set_log(old_.log());
+        settings.set_had_users(old_.had_users());
         if (!request_.force) MR_CO_TRY_VOID(co_await refuse_living_cluster(runtime_, *storage_));
         MR_CO_TRY_VOID(co_await cluster_->begin({kRecoverCommand, source_, base_, settings}));
         co_return co_await hand_storage_to(settings, *storage_);

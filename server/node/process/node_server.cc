@@ -292,6 +292,7 @@ Task<Result<Cluster>> NodeServer::join(std::optional<NodeIdentity> identity) {
                          .copies_given = settings_.copies.given(),
                          .acks_given = settings_.acks.given(),
                          .log = cluster::parse_log_kind(settings_.log->word).value(),
+                         .lacks_security_setting = !settings_.security.mode.given(),
                          .admit_new = [this] { return versions_->admit_new_cluster(); }});
 }
 

@@ -59,12 +59,14 @@ class CopiedSizesTest(RetentionCase):
             run("stream", "update", "shop/kept", "--retention", "none", controller=target), 1, "is a mirror topic"
         )
         send_settings_back(self.side, "uneven")
-        self.done(self.run_mirror("--finish", "--source-lost", "--keep-all", topics="kept"))
-        self.done(self.run_mirror("--finish", "--source-lost", topics="over|uneven"))
+        self.assertIn(b"resume-retention", self.done(self.run_mirror("--finish", "--source-lost")).out)
+        self.pass_rounds()
+        self.assertEqual([len(consumed(self.side, topic)) for topic in ("kept", "over")], [300, 1200])
+        self.cli("stream", "update", "shop/kept", "--retention", "none")
+        self.cli("cluster", "resume-retention")
         shrunk(self.side, "over", 899, 1)
         self.pass_rounds()
         self.assertEqual([len(consumed(self.side, topic)) for topic in ("kept", "uneven")], [300, 150])
-        self.assertIn(b"no retention", self.cli("stream", "describe", "shop/kept"))
 
 
 if __name__ == "__main__":

@@ -91,8 +91,8 @@ class ServersTest(SecureTest):
     # Neither has a Kafka group or a queue.
     OF_KAFKA = ("millrace_groups_lag_records", "millrace_groups_oldest_record_seconds", "millrace_queues_")
     LACKS = (
-        ("millrace-one", ("millrace_cluster_", "millrace_bookie_", *OF_KAFKA)),
-        ("millrace-three", ("millrace_storage_s3_", "millrace_audit_", *OF_KAFKA)),
+        ("millrace-one", ("millrace_cluster_", "millrace_bookie_", "millrace_controller_backup_", *OF_KAFKA)),
+        ("millrace-three", ("millrace_storage_s3_", "millrace_audit_", "millrace_controller_backup_", *OF_KAFKA)),
     )
 
     def setUp(self):
