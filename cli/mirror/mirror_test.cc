@@ -11,6 +11,7 @@
 #include "common/model/copy.h"
 #include "common/telemetry/metrics.h"
 #include "proto/records/bookmarks.pb.h"
+#include "proto/records/overview.pb.h"
 #include "tests/sim/scoped_mutant.h"
 
 namespace millrace::mirror {

@@ -97,15 +97,19 @@ Task<Result<bool>> adopt_blank(Runtime runtime, storage::LongTermStorage& storag
 Task<Result<std::unique_ptr<storage::LongTermStorage>>> claim_backups(Runtime runtime, std::string place,
                                                                       storage::StorageId source,
                                                                       std::function<Task<Result<void>>()> approve) {
-    auto opened = co_await storage::open_storage(runtime, place);
-    if (!opened && !opened.error().is(ErrorCode::kNotFound)) co_return opened;
-    std::vector<std::string> sources;
-    if (opened) {
-        MR_CO_TRY(sources, co_await (*opened)->list_documents(kSourceFolder));
+    auto opened = co_await storage::open_storage(runtime, place, storage::IfMissing::kOpenUnmarked);
+    if (!opened) co_return opened;
+    MR_CO_TRY(std::vector<std::string> sources, co_await (*opened)->list_documents(kSourceFolder));
+    const bool lacks_mark = (*opened)->id() == storage::kUnmarked;
+    if (lacks_mark && sources == std::vector{to_hex(source)}) {
+        // Nothing refers to the id of a place for backups, so any other replaces a lost one.
+        storage::StorageId id;
+        runtime.random.fill(id);
+        MR_CO_TRY_VOID(co_await (*opened)->change_id(id));
     }
     if (sources.empty()) {
         MR_CO_TRY_VOID(co_await approve());
-        bool is_new = !opened;
+        bool is_new = lacks_mark;
         if (is_new) {
             opened = co_await storage::open_storage(runtime, place, storage::IfMissing::kFormat);
             if (!opened) co_return opened;

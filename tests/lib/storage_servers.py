@@ -42,14 +42,14 @@ def isolate_from_aws():
 class S3Server:
     """`kind` is "swift", which checks signatures, or "moto", which has conditional writes. It has the bucket BUCKET."""
 
-    def __init__(self, kind, directory, swift_options=()):
+    def __init__(self, kind, directory, swift_options=(), keys=KEYS):
         self.kind = kind
         if kind == "swift":
             command = ["/usr/bin/python3", "-B", f"{ROOT}/docker/swift_s3.py", f"{directory}/swift", "--bucket", BUCKET]
             command += swift_options
         else:
             command = [f"{ROOT}/build/venv/bin/python", "-c", MOTO]
-        self.process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env={**os.environ, **KEYS})
+        self.process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env={**os.environ, **keys})
 
     def wait_until_ready(self):
         line = self.process.stdout.readline()

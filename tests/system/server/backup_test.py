@@ -15,12 +15,14 @@ from lib.kafka import Program
 from lib.loads import STREAM
 from lib.pages import commands_of, run_commands
 from lib.remedies import RemedyCase
+from lib.secure import SecureTest
 from lib.state_workers import WORKER
 from lib.storage_servers import BUCKET, KEYS, Proxy, S3Server, isolate_from_aws
 
 SMALL = ("--containers", "2", "--journal-file-bytes", "4MiB")
 # Small tiering windows make many objects, and many files change during a backup.
 BUSY = ("--tiering-window-bytes", "64KiB", "--tiering-age-max-seconds", "1s")
+AGE = "\nmillrace_controller_backup_age_seconds "
 
 
 def setUpModule():
@@ -184,10 +186,15 @@ class StateTest(BackupCase):
 
 
 class LaterBackupTest(BackupCase):
+    def numbers_listed(self):
+        return [one["number"] for one in self.json("restore", self.backup, "--list")]
+
     def test_it_copies_only_what_is_new_and_keep_removes_the_rest(self):
         self.start()
         old = self.acknowledged[STREAM][:] + self.write(2000, size=1000)
+        self.assertNotIn(AGE, self.original.get("/metrics")[1])
         first = self.back_up()
+        self.assertIn(AGE, self.original.get("/metrics")[1])
         self.assertGreater(first["copied_bytes"], 2_000_000)
         # Each flush makes new snapshots.
         self.assertLess(self.back_up()["copied_bytes"], 5000)
@@ -199,11 +206,15 @@ class LaterBackupTest(BackupCase):
         self.cli("storage", "erase")
         newest = self.write()
         self.assertEqual(self.back_up("--keep", "2")["removed_backups"], 2)
-        self.assertEqual([one["number"] for one in self.json("restore", self.backup, "--list")], [3, 4])
+        self.assertEqual(self.numbers_listed(), [3, 4])
         self.cli("restore", self.backup, "--dry-run", "--number", "3")
         self.refused(self.attempt("restore", self.backup, "--dry-run", "--number", "2"), 1, "--list")
-        Path(self.backup, "meta/backups/4").write_bytes(b"damaged")
-        self.refused(self.attempt("backup", self.backup, *self.source, "--keep", "3"), 1, "has removed nothing")
+        Path(self.backup, "meta/backups/3").unlink()
+        for copy in ("4", "4-copy"):
+            self.cli("restore", self.backup, "--dry-run", "--number", "4")
+            Path(self.backup, "meta/backups", copy).write_bytes(b"damaged")
+        self.refused(self.attempt("backup", self.backup, *self.source, "--keep", "2"), 1, "That backup is lost")
+        self.assertEqual(self.numbers_listed(), [3, 5])
         self.cli("restore", self.backup, "--dry-run", "--number", "3")
         self.back_up("--keep", "1")
         self.assertLess(bytes_below(self.backup), 100_000)
@@ -216,26 +227,57 @@ class LaterBackupTest(BackupCase):
         self.back_up()
         damaged = self.object_with(first[0], self.backup)
         intact = damaged.read_bytes()
-        for harm in (lambda: damaged.write_bytes(intact.replace(first[0], first[0].upper())), damaged.unlink):
-            harm()
+        wrong = intact.replace(first[0], first[0].upper())
+        for runs, options in ((1, ()), (1, ("--verify",)), (32, ())):
+            damaged.write_bytes(wrong)
+            if runs == 1 and not options:
+                damaged.unlink()
             self.refused(self.attempt("restore", self.backup, "--dry-run"), 1, "is damaged", damaged.name)
-            self.back_up()
+            for _ in range(runs):
+                if not damaged.exists() or damaged.read_bytes() != intact:
+                    self.back_up(*options)
             self.assertEqual(damaged.read_bytes(), intact)
 
-        damaged.write_bytes(intact.replace(first[0], first[0].upper()))
+        damaged.write_bytes(wrong)
         Path(self.backup, "STORAGE").unlink()
         restore = ("restore", self.backup, "--data-dir", self.path("restored"))
         self.refused(self.attempt(*restore), 1, "--allow-damage")
         self.assertIn(damaged.name.encode(), self.cli(*restore, "--allow-damage"))
         self.assertTrue(self.object_with(later[0], self.path("restored/storage")))
+        self.back_up("--verify")
+        self.cli("restore", self.backup, "--dry-run")
 
-    def test_damage_in_the_storage_fails_the_backup(self):
+    def test_damage_in_the_storage_stops_no_backup(self):
+        def damage(line):
+            self.cli("storage", "flush")
+            path = self.object_with(line, self.path("data/storage"))
+            intact = path.read_bytes()
+            path.write_bytes(intact.replace(line, line.upper()))
+            return path, intact
+
+        def back_up(*words):
+            self.refused(self.attempt("backup", self.backup, *self.source, "--keep", "1"), 1, *words)
+            return [(one["number"], one["complete"]) for one in self.json("restore", self.backup, "--list")]
+
         first = self.start()
-        self.cli("storage", "flush")
-        damaged = self.object_with(first[0], self.path("data/storage"))
-        damaged.write_bytes(damaged.read_bytes().replace(first[0], first[0].upper()))
-        self.refused(self.attempt("backup", self.backup, *self.source), 1, damaged.name, "storage verify")
-        self.refused(self.attempt("restore", self.backup, "--list"), 1, "no finished backup")
+        self.back_up()
+        old, _ = damage(first[0])
+        self.assertEqual(self.attempt("storage", "verify").code, 1)
+        self.write()
+        self.assertEqual(back_up(old.name), [(2, True)])
+        self.expect(self.restored(), self.acknowledged[STREAM])
+
+        new, intact = damage(self.write()[0])
+        later = self.write()
+        self.assertEqual(back_up(f"{new.name}: ", "no intact copy"), [(2, True), (3, False)])
+        self.refused(self.attempt("restore", self.backup, "--dry-run"), 1, "--allow-damage")
+        self.cli("restore", self.backup, "--data-dir", self.path("partly"), "--allow-damage")
+        self.assertTrue(self.object_with(later[0], self.path("partly/storage")))
+        new.unlink()
+        self.assertEqual(back_up("has lost it"), [(2, True), (4, False)])
+        new.write_bytes(intact)
+        self.assertEqual(back_up(old.name), [(5, True)])
+        self.expect(self.restored(name="whole"), self.acknowledged[STREAM])
 
     def test_a_server_that_was_rolled_back_spoils_no_backup(self):
         self.start()
@@ -272,6 +314,8 @@ class LaterBackupTest(BackupCase):
             (1, "no place for backups", "backup", f"{other.directory}/storage", *self.source),
             (1, "'letter'", "backup", documents, *self.source),
             (1, "lies inside", "backup", f"{self.original.directory}/storage/backups", *self.source),
+            (1, "lies inside", "backup", f"{self.original.directory}/backups", *self.source),
+            (1, "Mount its disk", "backup", f"{new}/backups/", *self.source),
             (1, "lies inside", "restore", self.backup, "--data-dir", self.path("link/new"), "--storage", f"file:{new}"),
             (1, "lies inside", "restore", self.backup + "/", "--data-dir", new, "--storage", f"file:{self.backup}/a"),
             (2, "s3://BUCKET", "backup", "s3:/bucket", *self.source),
@@ -346,8 +390,10 @@ class LaterBackupTest(BackupCase):
             self.cli("storage", "flush")
         self.assertTrue(self.kill_at(self.backup, present + 4, "backup", self.backup, *self.source, "--keep", "1"))
         self.expect(self.restored(name="older"), first)
+        next(iter(objects_in(self.backup).values())).with_name("00000000ffffffff.tmp").write_bytes(first[0])
         second = self.back_up()
         self.assertEqual(second["number"], 2)
+        self.assertEqual(list(Path(self.backup).rglob("*.tmp")), [])
 
         storage = self.path("restored/storage")
         for objects in (2, second["objects"]):
@@ -359,13 +405,82 @@ class LaterBackupTest(BackupCase):
         self.assertEqual(list(Path(storage).glob("meta/restores/*")), [])
 
 
+class SecuredTest(SecureTest):
+    def test_a_restored_server_does_not_start_open(self):
+        server = self.secure_server(*SMALL)
+        self.done(self.secrets.run(server.controller, "backup", self.path("backup"), "--data-dir", server.directory))
+        self.done(run("restore", self.path("backup"), "--data-dir", self.path("restored")))
+        ports = [f"--{name}-port=0" for name in ("controller", "segmentstore", "http")]
+        self.refused(run("standalone", "--data-dir", self.path("restored"), *SMALL, *ports), 1, "--security on")
+
+
 class S3Test(BackupCase):
-    def test_from_s3_to_s3_and_back(self):
+    def s3_server(self, kind, name, keys=KEYS):
+        """Returns a proxy in front of the new server."""
         isolate_from_aws()
-        s3 = S3Server("swift", self.directory)
+        s3 = S3Server(kind, self.path(name), keys=keys)
         self.addCleanup(s3.close)
         proxy = Proxy(s3.wait_until_ready().port)
         self.addCleanup(proxy.close)
+        return proxy
+
+    def test_another_site_gets_few_requests_and_frees_its_room(self):
+        keys = {"AWS_ACCESS_KEY_ID": "other:site", "AWS_SECRET_ACCESS_KEY": "another-secret"}
+        near, far = self.s3_server("swift", "near"), self.s3_server("swift", "far", keys)
+        profile = [f"{name.lower()} = {value}" for name, value in keys.items()]
+        profile += ["region = eu-west-1", f"endpoint_url = {far.url}"]
+        Path(self.path("aws")).write_text("\n".join(["[profile far]", *profile]))
+        os.environ.update(KEYS, AWS_ENDPOINT_URL=near.url, AWS_CONFIG_FILE=self.path("aws"))
+        source = ("--storage", f"s3://{BUCKET}/source")
+        self.start(*source)
+        self.source, self.backup = source, f"s3://far@{BUCKET}/backup"
+        for _ in range(10):
+            self.write()
+            self.cli("storage", "flush")
+
+        def objects(method):
+            """The objects of the requests so far."""
+            return [line.split()[1] for line in far.seen if line.startswith(f"{method} /{BUCKET}/backup/0")]
+
+        locked = "<Error><Code>InvalidRequest</Code><Message>Content-MD5 is required</Message></Error>"
+        far.add_fault("reply", "PUT", times=1, status=400, body=locked)
+        first = self.back_up()
+        self.assertEqual([len(objects(method)) for method in ("PUT", "GET", "HEAD")], [first["objects"], 0, 0])
+        self.assertTrue(all("content-md5=" in line for line in far.seen if line.startswith("PUT") and "/0" in line))
+        oldest = min(objects("PUT"))
+        far.clear()
+        far.add_fault("reply", oldest, status=403, body="<Error><Code>InvalidObjectState</Code></Error>")
+        self.back_up()
+        self.assertLess(len(objects("GET")), first["objects"])
+        self.back_up("--verify")
+
+        far.clear()
+        far.add_fault("reply", "PUT", status=507)
+        self.refused(self.attempt("backup", self.backup, *source, "--keep", "1"), 1, "a lower --keep")
+        self.assertEqual([one["number"] for one in self.json("restore", self.backup, "--list")], [3])
+        self.assertTrue(objects("DELETE"))
+        far.clear()
+        self.expect(self.restored(), self.acknowledged[STREAM])
+
+    def test_of_two_runs_at_once_the_slower_stores_nothing(self):
+        proxy = self.s3_server("moto", "s3")
+        os.environ.update(KEYS, AWS_ENDPOINT_URL=proxy.url)
+        self.start()
+        self.backup = f"s3://{BUCKET}/backup"
+        self.back_up()
+        for number, request in ((2, "PUT /backup/0"), (3, "PUT /meta/backups/3")):
+            self.write()
+            proxy.add_fault("hang", request, times=1)
+            slow = self.spawn("backup", self.backup, *self.source, "--keep", "1", stderr=subprocess.PIPE)
+            wait_for(lambda: proxy.faults[0]["times"] == 0, "the request")
+            self.write()
+            self.assertEqual(self.back_up("--keep", "1")["number"], number)
+            proxy.clear()
+            self.assertIn(b"another backup", slow.communicate(timeout=PATIENCE_S)[1])
+        self.expect(self.restored(), self.acknowledged[STREAM])
+
+    def test_from_s3_to_s3_and_back(self):
+        proxy = self.s3_server("swift", "s3")
         os.environ.update(KEYS, AWS_ENDPOINT_URL=proxy.url)
         source = ("--storage", f"s3://{BUCKET}/source")
         self.start(*source)
@@ -384,7 +499,7 @@ class S3Test(BackupCase):
         uploaded = requests("PUT", "backup/0")
         extents = self.json("admin", "extents", self.original.directory, "s/t/0.#epoch.0", *source)
         newest = extents[-1]["in"].removeprefix("object ")
-        proxy.add_fault("reply", f"HEAD /source/{newest}", times=2, status=404)
+        proxy.add_fault("reply", f"HEAD /source/{newest}", times=1, status=404)
         self.back_up()
         self.assertEqual(proxy.faults[-1]["times"], 0)
         added = requests("PUT", "backup/0")[len(uploaded) :]
