@@ -41,9 +41,11 @@ bool is_on();
 void refused(const Entry& entry, std::string_view reason);
 
 // The files for what any client can cause at any rate. They have a bounded size, and never stop a change.
-enum class Trail : std::uint8_t { kRefusals, kLogins, kOffsets };
+enum class Trail : std::uint8_t { kRefusals, kLogins, kOffsets, kStreams };
 // Records a success in the manner of refused().
 void note(Trail trail, const Entry& entry);
+// Records that a user may now read or write a stream. The same entry from the same host has one line in an hour.
+inline void opened(const Entry& entry) { note(Trail::kStreams, entry); }
 
 namespace detail {
 // Returns the entry's slot.

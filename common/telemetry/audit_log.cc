@@ -15,7 +15,7 @@ namespace {
 
 constexpr std::string_view kChangesFile = "changes.jsonl";
 constexpr std::string_view kRefusalsFile = "refusals.jsonl";
-constexpr std::array kTrails{Trail::kRefusals, Trail::kLogins, Trail::kOffsets};
+constexpr std::array kTrails{Trail::kRefusals, Trail::kLogins, Trail::kOffsets, Trail::kStreams};
 constexpr std::string_view kPendingFile = "pending";
 constexpr std::string_view kResultKey = ",\"result\":";
 constexpr std::chrono::seconds kWriteEvery{1};
@@ -23,7 +23,7 @@ constexpr std::chrono::seconds kWriteEvery{1};
 constexpr std::uint64_t kTailBytes = 2 * AuditLog::kRefusalsPerPeriod * AuditLog::kSlotBytes;
 
 std::string name_of_trail(Trail trail) {
-    return trail == Trail::kRefusals ? "refusals" : trail == Trail::kLogins ? "logins" : "offsets";
+    return std::array{"refusals", "logins", "offsets", "streams"}.at(static_cast<std::size_t>(trail));
 }
 std::uint64_t lines_per_source(Trail trail) {
     return trail == Trail::kRefusals ? AuditLog::kRefusalsPerHost : AuditLog::kNotesPerSource;
@@ -129,7 +129,7 @@ Task<Result<void>> AuditLog::recover() {
     std::string slots(kSlots * kSlotBytes, '\0');
     MR_CO_TRY(const std::size_t size, co_await pending_->read_at(0, std::as_writable_bytes(std::span{slots})));
     if (size < slots.size()) MR_CO_TRY_VOID(co_await pending_->write_and_sync(0, as_bytes(slots)));
-    for (const Trail trail : {Trail::kLogins, Trail::kOffsets}) {
+    for (const Trail trail : {Trail::kLogins, Trail::kOffsets, Trail::kStreams}) {
         const std::string name = name_of_trail(trail) + ".jsonl";
         if (co_await size_of(name) == 0) continue;
         MR_CO_TRY(const auto file, co_await disk.open(path_of(name), {.mode = OpenMode::kCreate}));
@@ -164,7 +164,8 @@ Task<void> AuditLog::run() {
     while (!gate_.closed()) {
         // An operator may have moved the file away.
         const std::uint64_t size = std::min(co_await size_of(kChangesFile), options_.changes_bytes_max);
-        metrics_.room.set(static_cast<double>(options_.changes_bytes_max - size));
+        metrics_.room.set(options_.drops_oldest ? telemetry::Gauge::kNotKnown
+                                                : static_cast<double>(options_.changes_bytes_max - size));
         if (!gate_.closed()) co_await closing_.wait_until(clock, clock.now() + kWriteEvery);
         if (!finished_.empty()) (void)co_await write_changes();
         const bool ends_period = clock.now() >= period_ends;
@@ -185,7 +186,15 @@ Task<Result<std::size_t>> AuditLog::begin(Entry entry) {
     const auto refusal = [](const std::string& why) {
         return Error{ErrorCode::kUnavailable, "the change did not run, because " + why};
     };
-    const auto free = std::ranges::find_if(slots_, [](const Slot& slot) { return slot.head.empty(); });
+    const auto is_free = [](const Slot& slot) { return slot.head.empty(); };
+    if (options_.drops_oldest && is_stuck() && std::ranges::none_of(slots_, is_free)) {
+        const Permits::Permit permit = co_await writing_.take();
+        if (!finished_.empty()) {
+            slots_[finished_.front()] = {};
+            finished_.erase(finished_.begin());
+        }
+    }
+    const auto free = std::ranges::find_if(slots_, is_free);
     if (free == slots_.end()) {
         co_return refusal(is_stuck() ? changes_trouble_ + ". Free some space, or move changes.jsonl out of audit-dir"
                                      : std::to_string(kSlots) + " changes are running; try again");
@@ -222,7 +231,10 @@ Task<Result<void>> AuditLog::append_finished() {
     const std::vector<std::size_t> batch = finished_;
     std::string lines;
     for (const std::size_t slot : batch) lines += slots_[slot].line;
-    MR_CO_TRY_VOID(co_await append(kChangesFile, std::move(lines), options_.changes_bytes_max));
+    auto appending = options_.drops_oldest
+                         ? append_rotating("changes", std::move(lines), options_.changes_bytes_max / 2)
+                         : append(kChangesFile, std::move(lines), options_.changes_bytes_max);
+    MR_CO_TRY_VOID(co_await std::move(appending));
     finished_.erase(finished_.begin(), finished_.begin() + std::ssize(batch));
     // If a slot keeps its bytes, the next start at worst repeats its line.
     const std::string empty(kSlotBytes, '\0');
@@ -266,6 +278,12 @@ void AuditLog::note(Trail trail, const Entry& entry, const Outcome& outcome) {
     const Tally::Source source{peer.substr(0, peer.rfind(':')), is_refusal ? "" : entry.user,
                                is_refusal ? "" : entry.object};
     const std::lock_guard lock{tallies_mutex_};
+    std::string opening;
+    if (trail == Trail::kStreams) {
+        opening = std::get<0>(source) + " " + entry.object + " " + entry.action + " " + entry.detail + " " + entry.user;
+        const MonotonicTime* const last = opened_.find(opening);
+        if (last != nullptr && runtime_.clock.now() < *last + kOpenedLineEvery) return;
+    }
     Tally& tally = tallies_.at(static_cast<std::size_t>(trail));
     const auto known = tally.by_source.find(source);
     const bool has_had_its_lines = known != tally.by_source.end() && known->second >= lines_per_source(trail);
@@ -274,6 +292,8 @@ void AuditLog::note(Trail trail, const Entry& entry, const Outcome& outcome) {
         if (is_refusal) metrics_.omitted.add();
         return;
     }
+    constexpr std::size_t kEntryBytes = 128;
+    if (!opening.empty()) opened_.put(opening, runtime_.clock.now(), kEntryBytes + opening.size());
     ++tally.by_source[source];
     ++tally.lines;
     tally.unwritten += line_of(head_of(runtime_.clock.wall_now(), "", entry), outcome);
@@ -309,7 +329,8 @@ Task<void> AuditLog::write_trail(Trail trail, bool ends_period) {
         co_return;
     }
     const Permits::Permit permit = co_await writing_.take();
-    const Result<void> written = co_await append_to_trail(trail, std::move(lines));
+    const Result<void> written =
+        co_await append_rotating(name_of_trail(trail), std::move(lines), options_.refusals_bytes_max);
     note_trouble(trouble, written);
     if (written) co_return;
     if (trail == Trail::kRefusals) metrics_.omitted.add(own_lines);
@@ -317,12 +338,12 @@ Task<void> AuditLog::write_trail(Trail trail, bool ends_period) {
     tally.of_others += own_lines + counted_only;
 }
 
-Task<Result<void>> AuditLog::append_to_trail(Trail trail, std::string lines) {
-    const std::string name = name_of_trail(trail) + ".jsonl";
-    const std::uint64_t size = co_await size_of(name);
-    if (size > 0 && size + lines.size() > options_.refusals_bytes_max)
-        MR_CO_TRY_VOID(co_await runtime_.disk.rename(path_of(name), path_of(name_of_trail(trail) + ".1.jsonl")));
-    co_return co_await append(name, std::move(lines), UINT64_MAX);
+Task<Result<void>> AuditLog::append_rotating(std::string name, std::string lines, std::uint64_t bytes_max) {
+    const std::string file = name + ".jsonl";
+    const std::uint64_t size = co_await size_of(file);
+    if (size > 0 && size + lines.size() > bytes_max)
+        MR_CO_TRY_VOID(co_await runtime_.disk.rename(path_of(file), path_of(name + ".1.jsonl")));
+    co_return co_await append(file, std::move(lines), UINT64_MAX);
 }
 
 }  // namespace millrace::audit

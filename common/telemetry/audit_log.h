@@ -24,6 +24,7 @@
 #include <tuple>
 #include <vector>
 
+#include "common/base/recent.h"
 #include "common/runtime/gate.h"
 #include "common/runtime/permits.h"
 #include "common/runtime/runtime.h"
@@ -34,10 +35,13 @@ namespace millrace::audit {
 
 struct AuditOptions {
     std::string directory;
-    // At this size, the file of changes counts as a full disk. The server never deletes a change.
+    // At this size, the file of changes counts as a full disk.
     std::uint64_t changes_bytes_max = 1ull << 30;
     // At this size, the file of a Trail replaces its predecessor.
     std::uint64_t refusals_bytes_max = 16 << 20;
+    // The log then never stops a change. At half of changes_bytes_max the file of changes replaces its predecessor, and
+    // on a full disk a change takes the slot of the oldest unwritten line.
+    bool drops_oldest = false;
 };
 
 struct AuditMetrics {
@@ -59,6 +63,7 @@ public:
     // For the other trails. A source is a user at a host, with one object.
     static constexpr std::uint64_t kNotesPerSource = 10;
     static constexpr std::uint64_t kNotesPerPeriod = 2000;
+    static constexpr std::chrono::hours kOpenedLineEvery{1};
 
     // Writes the lines of the changes that a crash has interrupted, if there is space.
     // Errors: kInUse (another server has the directory), kUnsupported (a newer version wrote a slot), those of Disk.
@@ -106,7 +111,8 @@ private:
     Task<void> write_trail(Trail trail, bool ends_period);
     // REQUIRES: the caller holds writing_.
     Task<Result<void>> append_finished();
-    Task<Result<void>> append_to_trail(Trail trail, std::string lines);
+    // At `bytes_max`, NAME.jsonl replaces NAME.1.jsonl.
+    Task<Result<void>> append_rotating(std::string name, std::string lines, std::uint64_t bytes_max);
     // Appends and syncs whole lines. kNoSpace: the file would exceed `bytes_max`.
     Task<Result<void>> append(std::string_view name, std::string lines, std::uint64_t bytes_max);
     Task<std::uint64_t> size_of(std::string_view name);
@@ -119,7 +125,7 @@ private:
     std::vector<Slot> slots_{kSlots};
     std::vector<std::size_t> finished_;  // the slots that have a line, oldest first
     std::string changes_trouble_;
-    std::array<std::string, 3> trail_troubles_;
+    std::array<std::string, 4> trail_troubles_;
     // One file operation at a time, because only one of two concurrent syncs learns of a failed write.
     Permits writing_{1};
     Signal closing_;
@@ -127,7 +133,8 @@ private:
 
     // Any thread, under the mutex.
     std::mutex tallies_mutex_;
-    std::array<Tally, 3> tallies_;  // by Trail
+    std::array<Tally, 4> tallies_;                        // by Trail
+    Recent<std::string, MonotonicTime> opened_{4 << 20};  // when an entry of kStreams had its last line
 };
 
 // Makes the calls of audit.h use this log, or none. REQUIRES: no change() is running.

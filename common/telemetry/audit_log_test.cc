@@ -121,6 +121,34 @@ TEST(AuditLog, AFileAtItsLimitLosesNothingThroughARestart) {
     EXPECT_EQ(machine.lines("old").size() + machine.lines("changes.jsonl").size(), 8u);
 }
 
+TEST(AuditLog, ARotatingLogStaysBoundedAndStopsNoChange) {
+    AuditedMachine machine;
+    machine.options = {.directory = "/audit", .changes_bytes_max = 200'000, .drops_oldest = true};
+    machine.open();
+    machine.node.disk().fill_up();
+    for (int i = 0; i < 2000; ++i) {
+        if (i == 600) machine.node.disk().make_room();
+        ASSERT_TRUE(machine.run_change(std::to_string(i)));
+    }
+    machine.close();
+    for (const std::string name : {"changes.jsonl", "changes.1.jsonl"})
+        EXPECT_LE(machine.node.disk().contents("/audit/" + name).size(), 100'000u);
+    EXPECT_EQ(machine.lines("changes.jsonl").back().at("object"), "1999");
+}
+
+TEST(AuditLog, AnOpenedStreamHasOneLineInAnHour) {
+    AuditedMachine machine;
+    machine.open();
+    for (int minute = 0; minute < 90; ++minute) {
+        for (const char* permission : {"READ", "APPEND"})
+            machine.log->note(Trail::kStreams, {"ann", "10.0.0.1:" + std::to_string(minute), "open", "s/t", permission},
+                              {});
+        machine.world.run_for(1min);
+    }
+    machine.close();
+    EXPECT_EQ(machine.lines("streams.jsonl").size(), 4u);
+}
+
 TEST(AuditLog, AHoleCostsOnlyItsOwnLines) {
     AuditedMachine machine;
     machine.open();

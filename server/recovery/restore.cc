@@ -81,7 +81,8 @@ private:
             if (cluster.finished() || (cluster.unfinished() && !has_note)) co_return cluster.occupied();
         } else if (!has_note) {
             // An operator may have put the secrets back already, or have mounted the storage.
-            MR_CO_TRY_VOID(co_await check_unused(runtime_.disk, request_.data_directory, "secrets", "storage"));
+            MR_CO_TRY_VOID(
+                co_await check_unused(runtime_.disk, request_.data_directory, "audit", "secrets", "storage"));
         }
         if (opened) {
             target_ = std::move(*opened);

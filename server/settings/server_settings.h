@@ -251,16 +251,17 @@ struct ServerSettings : config::SettingsSet {
                                                config::Choice{"text"},
                                                "Form of the log's lines: key=value pairs, or JSON objects",
                                                {.words = {"text", "json"}}};
-    config::Setting<config::Path> audit_dir{
-        *this,
-        "audit-dir",
-        {},
-        "Dedicated directory for the audit log of changes and refusals; without it, the server keeps none",
-        {.placeholder = "DIR"}};
+    config::Setting<config::Path> audit_dir{*this,
+                                            "audit-dir",
+                                            {},
+                                            "Directory for an audit log that drops no change; without it, a server "
+                                            "with security keeps a rotating one in data-dir",
+                                            {.placeholder = "DIR"}};
     Bytes audit_bytes{*this,
                       "audit-bytes-max",
                       {1ull << 30},
-                      "Maximum size of the audit log's file of changes; soon after it, the server refuses changes",
+                      "Maximum size of the audit log's changes; at it, the server drops the oldest, or with audit-dir "
+                      "refuses changes",
                       {.min = kMiB}};
     Time sample_period{*this,
                        "sample-period-seconds",
