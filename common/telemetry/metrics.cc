@@ -63,6 +63,7 @@ struct Series {
     std::unique_ptr<Counter> counter;
     std::unique_ptr<Gauge> gauge;
     std::unique_ptr<Histogram> histogram;
+    int part = 0;  // see replace_gauges()
 };
 
 struct Family {
@@ -273,13 +274,17 @@ Histogram& histogram(const std::string& name, const std::string& help, const Lab
 }
 
 void replace_gauges(const std::string& name, const std::string& help,
-                    const std::vector<std::pair<Labels, double>>& values) {
+                    const std::vector<std::pair<Labels, double>>& values, int part) {
     const std::lock_guard lock{registry().mutex};
-    registry().families.erase(name);
+    if (const auto family = registry().families.find(name); family != registry().families.end()) {
+        std::erase_if(family->second.series, [part](const auto& one) { return one.second.part == part; });
+        if (family->second.series.empty()) registry().families.erase(family);
+    }
     for (const auto& [labels, value] : values) {
         Series& series = series_of(name, Kind::kGauge, help, labels);
         series.gauge = std::make_unique<Gauge>();
         series.gauge->set(value);
+        series.part = part;
     }
 }
 

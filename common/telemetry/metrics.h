@@ -93,9 +93,10 @@ Gauge& sampled_counter(const std::string& name, const std::string& help, const L
 Histogram& histogram(const std::string& name, const std::string& help, const Labels& labels = {},
                      const std::vector<double>& bounds = {});
 
-// Replaces all series of a family of gauges whose label sets come and go. No other call may name that family.
+// Replaces all series of a family of gauges whose label sets come and go. No other function may name that family.
+// Where several parts of a server fill one family, each replaces only the series of its own `part`.
 void replace_gauges(const std::string& name, const std::string& help,
-                    const std::vector<std::pair<Labels, double>>& values);
+                    const std::vector<std::pair<Labels, double>>& values, int part = 0);
 
 // Counts errors by code. A code's series appears with its first error.
 class ErrorCounters {

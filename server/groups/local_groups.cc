@@ -327,7 +327,8 @@ Task<void> LocalGroups::add_successor(records::KafkaGroup& group, std::string na
 }
 
 // It walks the groups twice, because a copy of their offsets would take more memory than they do.
-Task<records::KafkaGroups> LocalGroups::list(std::string scope, std::chrono::seconds limit, std::set<Orphan>& orphans) {
+Task<records::KafkaGroups> LocalGroups::list(std::string scope, std::chrono::seconds limit, std::set<Orphan>& orphans,
+                                             std::vector<LagAges::Unread>* unread) {
     const Permits::Permit turn = co_await listings_.take();
     records::KafkaGroups all;
     TopicEnds ends{shared_, *this};
@@ -365,7 +366,15 @@ Task<records::KafkaGroups> LocalGroups::list(std::string scope, std::chrono::sec
             if (found.is_deleted && id != 0) orphans.emplace(key.scope, key.id, id);
             if (found.is_deleted) return;
             add_named(record, id, offsets.name);
-            for (const auto& [index, offset] : offsets.partitions) add_lag(record, found, index, offset.offset);
+            // A partition without an offset has no age, because its consumer may have begun at the end.
+            LagAges::Unread behind{key, offsets.name, id};
+            for (const auto& [index, offset] : offsets.partitions) {
+                if (add_lag(record, found, index, offset.offset) <= 0 || unread == nullptr || offset.offset < 0)
+                    continue;
+                behind.offsets.emplace_back(
+                    index, std::max(offset.offset, found.partitions[static_cast<std::size_t>(index)].start()));
+            }
+            if (unread != nullptr && id != 0) unread->push_back(std::move(behind));
             for (std::int32_t index = 0; index < std::ssize(found.partitions); ++index) {
                 if (!offsets.partitions.contains(index)) add_lag(record, found, index, -1);
             }
@@ -433,6 +442,7 @@ Task<Result<records::KafkaGroups>> LocalGroups::answer(GroupsRequest request) {
         case GroupsRequest::LIST_TRANSACTIONS:
             co_return co_await list_transactions(request.scope());
         case GroupsRequest::FIND_ENDS:
+            if (!request.offsets().empty()) co_return co_await ages_.find_times(std::move(request));
             co_return co_await TopicEnds{shared_, *this}.of_this_node(request);
         case GroupsRequest::FIND_UNENDED:
             co_return co_await find_unended();
@@ -511,7 +521,7 @@ Task<Result<records::KafkaGroups>> LocalGroups::change_and_describe(GroupsReques
         is_taken = request.action() == GroupsRequest::CREATE_SHARE && !group.is_unused() && !once.is_repeat;
         if (changes && !is_taken && !once.is_repeat) {
             groups::Group trial = group;
-            if (!trial.exists()) trial.claim(request.owner());
+            if (!trial.exists() || request.action() == GroupsRequest::CREATE_SHARE) trial.claim(request.owner());
             refusal = change_group(trial, request, context);
             if (refusal) once.ticket = 0;
             if (refusal) return *refusal.why == 0 ? refusal.code : Code::kNone;
@@ -570,7 +580,12 @@ Task<void> LocalGroups::sweep() {
             co_await expire_offsets_of_deleted_records();
         }
         co_await expire_offsets_for_room();
-        records::KafkaGroups all = co_await list("", kSweepLagLimit, orphans);
+        std::vector<LagAges::Unread> unread;
+        records::KafkaGroups all = co_await list("", kSweepLagLimit, orphans, &unread);
+        if (gate_.closed()) co_return;
+        // Long-term storage may hang, and must not delay the sweeps.
+        gate_.spawn(shared_.main.executor,
+                    [this, unread = std::move(unread)]() mutable { return ages_.publish(std::move(unread)); });
         std::string damage;
         if (!all.troubles().empty()) damage = co_await find_damage();
         damage_ = std::move(damage);

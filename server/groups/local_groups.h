@@ -22,6 +22,7 @@
 #include "proto/records/kafka_groups.pb.h"
 #include "proto/records/topic_calls.pb.h"
 #include "server/groups/coordinators.h"
+#include "server/groups/lag_ages.h"
 #include "server/groups/node_calls.h"
 #include "server/groups/queue_statuses.h"
 
@@ -74,7 +75,8 @@ private:
     // Serves DESCRIBE, and the changes whose reply describes the group.
     Task<Result<records::KafkaGroups>> change_and_describe(records::KafkaGroupsRequest request);
     Task<Result<records::KafkaGroups>> drop_scope(std::string scope);
-    Task<records::KafkaGroups> list(std::string scope, std::chrono::seconds limit, std::set<Orphan>& orphans);
+    Task<records::KafkaGroups> list(std::string scope, std::chrono::seconds limit, std::set<Orphan>& orphans,
+                                    std::vector<LagAges::Unread>* unread = nullptr);
     Task<Result<records::KafkaGroups>> store_copied(records::KafkaGroupsRequest request);
     // Leaves out deleted topics.
     Task<void> add_lags(records::KafkaGroup& group);
@@ -101,6 +103,7 @@ private:
 
     Shared& shared_;
     NodeCalls nodes_{shared_};
+    LagAges ages_{shared_, *this};
     QueueStatuses* queues_ = nullptr;
     Permits listings_{2};  // each walks all offsets
     std::string damage_;
