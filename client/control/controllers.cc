@@ -312,19 +312,10 @@ Task<Controllers::Health> Controllers::probe(MemberPtr member) {
     if (!is_answer(list) || gate_.closed()) co_return Health::kSilent;
     if (list) learn(listed_in(*list));
     if (!several()) co_return Health::kServing;
-    // A controller serves the list from memory. This call needs the metadata store, whether or not the scope exists.
-    pb::ScopeInfo scope;
-    scope.set_scope("probe");
-    Result<std::string> exists = std::string{};
-    if (may_check_scopes_) {
-        exists =
-            co_await send(member, proto::controller_method("checkScopeExists"), scope.SerializeAsString(), deadline);
-        if (!exists && exists.error().is(ErrorCode::kPermissionDenied)) may_check_scopes_ = false;
-    }
-    // Every user may list scopes, which costs the controller more.
-    if (!may_check_scopes_) exists = co_await send(member, proto::controller_method("listScopes"), "", deadline);
-    if (!exists) member->probe_failure = exists.error().detail();
-    co_return exists || (is_answer(exists) && !is_worth_retry(exists.error())) ? Health::kServing
+    // A controller serves the list from memory. This call needs the metadata store, and every user may make it.
+    const auto scopes = co_await send(member, proto::controller_method("listScopes"), "", deadline);
+    if (!scopes) member->probe_failure = scopes.error().detail();
+    co_return scopes || (is_answer(scopes) && !is_worth_retry(scopes.error())) ? Health::kServing
                                                                                : Health::kWithoutMetadata;
 }
 

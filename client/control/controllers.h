@@ -119,7 +119,6 @@ private:
     std::string answered_last_;
     MonotonicTime heard_at_ = MonotonicTime::min();
     bool discovering_ = false;
-    bool may_check_scopes_ = true;
     Signal closing_;
     Gate gate_;
 };

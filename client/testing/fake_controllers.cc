@@ -63,7 +63,6 @@ private:
             if (waited < std::chrono::seconds{10}) return std::nullopt;
             return unavailable;
         }
-        if (method.ends_with("/checkScopeExists")) return std::string{};
         if (method.ends_with("/truncateStream") && waited < all_.truncation_takes) return std::nullopt;
         return all_.cluster_.answer(method, body);
     }

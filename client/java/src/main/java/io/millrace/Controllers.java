@@ -111,7 +111,6 @@ final class Controllers {
     private final List<Member> members = new ArrayList<>();
     private Member current;
     private boolean discovering;
-    private boolean mayCheckScopes = true;
 
     Controllers(Core core) {
         this.core = core;
@@ -390,20 +389,10 @@ final class Controllers {
                 });
     }
 
-    /** Both calls need the metadata store. Every user may list scopes, but that costs the controller more. */
+    /** This call needs the metadata store, and every user may make it. */
     private CompletableFuture<Health> probeMetadata(Member member) {
-        byte[] scope = Pb.ScopeInfo.newBuilder().setScope("probe").build().toByteArray();
-        boolean cheap = mayCheckScopes;
-        return send(member, cheap ? "checkScopeExists" : "listScopes", cheap ? scope : EMPTY, 2 * slowAfter())
-                .thenApply(reply -> Health.SERVING)
-                .exceptionallyCompose(failure -> {
-                    if (cheap && MillraceException.of(failure).code() == Code.PERMISSION_DENIED) {
-                        mayCheckScopes = false;
-                        return probeMetadata(member);
-                    }
-                    return CompletableFuture.completedFuture(
-                            isAnswer(failure) ? Health.SERVING : Health.WITHOUT_METADATA);
-                });
+        return send(member, "listScopes", EMPTY, 2 * slowAfter())
+                .handle((reply, failure) -> isAnswer(failure) ? Health.SERVING : Health.WITHOUT_METADATA);
     }
 
     private void learn(Pb.ServerResponse list) {
