@@ -152,7 +152,10 @@ int print_description(const CommandLine& line, const StreamName& name, const Str
              : spelled(stream.config.retention, for_person));
     if (writer_timeout_ms != 0) text += ", writer timeout " + std::to_string(writer_timeout_ms) + " ms";
     if (!copy_of.empty()) text += "\nmirrors " + copy_of + ", and refuses writers until 'millrace mirror --finish'";
-    if (storage && for_person) {
+    if (storage && storage->containers == 0) {
+        text += for_person ? "\nstored: " + rounded_size(static_cast<double>(storage->live_bytes))
+                           : "\nstorage: " + std::to_string(storage->live_bytes) + " live bytes";
+    } else if (storage && for_person) {
         text += "\nstored: " + rounded_size(static_cast<double>(storage->live_bytes)) + "; its containers have " +
                 rounded_size(static_cast<double>(storage->container_live_bytes)) + " live and " +
                 rounded_size(static_cast<double>(storage->container_dead_bytes)) +

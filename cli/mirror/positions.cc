@@ -319,7 +319,8 @@ Task<Result<void>> Positions::store_group(Owner group, groups::State state) {
 
     config.generation = 0;
     Result<groups::Config> found = co_await groups::fetch_config(target, name);
-    if (!found && found.error().is(ErrorCode::kNotFound)) found = co_await groups::create_group(target, name, config);
+    if (!found && found.error().is(ErrorCode::kNotFound))
+        found = co_await groups::create_group(target, name, config, true);
     if (!found) co_return found.error();
     for (const auto& [stream, from] : found->from) {
         if (config.from.contains(stream)) continue;

@@ -91,11 +91,13 @@ std::string serialized_config(const GroupName& group, const Config& config) {
     return to_message(group, config).SerializeAsString();
 }
 
-Task<Result<Config>> create_group(ControllerClient& controller, GroupName group, Config config) {
+Task<Result<Config>> create_group(ControllerClient& controller, GroupName group, Config config, bool for_others) {
     using Reply = api::CreateReaderGroupResponse;
+    auto request = to_message(group, config);
+    if (for_others) request.set_owner("");
     Reply reply;
-    MR_CO_TRY_VOID(co_await call_into(controller, proto::kCreateReaderGroupMethod, controller.for_workflow(),
-                                      to_message(group, config), reply));
+    MR_CO_TRY_VOID(
+        co_await call_into(controller, proto::kCreateReaderGroupMethod, controller.for_workflow(), request, reply));
     if (reply.status() == Reply::SUCCESS) co_return from_message(reply.config());
     if (reply.status() != Reply::SCOPE_NOT_FOUND) co_return failed_to("create", group);
     co_return does_not_exist(Missing::Kind::kScope, group.scope);

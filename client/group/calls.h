@@ -15,8 +15,10 @@ Error no_such_group(const GroupName& group);
 // A ReaderGroupConfiguration.
 std::string serialized_config(const GroupName& group, const Config& config);
 
-// Returns the stored configuration, whose id shows whether this call created the group.
-Task<Result<Config>> create_group(ControllerClient& controller, GroupName group, Config config);
+// Returns the stored configuration, whose id shows whether this call created the group. A group `for_others` gets no
+// owner.
+Task<Result<Config>> create_group(ControllerClient& controller, GroupName group, Config config,
+                                  bool for_others = false);
 Task<Result<Config>> fetch_config(ControllerClient& controller, GroupName group);
 // Returns 0 if the server has no tickets.
 Task<Result<std::uint64_t>> take_ticket(ControllerClient& controller);

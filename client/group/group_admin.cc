@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "client/control/call_into.h"
 #include "client/group/bookmarking.h"
 #include "client/group/calls.h"
 #include "client/group/config.h"
@@ -74,6 +75,16 @@ Task<Result<Config>> without_deleted_streams(ClientCore& client, Config config) 
         if (kept.from.empty()) co_return Error{ErrorCode::kNotFound, "stream " + stream.to_string() + " was deleted"};
     }
     co_return kept;
+}
+
+// Fails unless the user may write the segments of this internal name.
+Task<Result<void>> check_may_write(ControllerClient& controller, std::string scope, std::string name) {
+    proto::pravega::StreamInfo request;
+    request.set_scope(std::move(scope));
+    request.set_stream(std::move(name));
+    request.set_accessoperation(proto::pravega::StreamInfo::WRITE);
+    MR_CO_TRY_VOID(co_await ask(controller, proto::kGetDelegationTokenMethod, request));
+    co_return ok();
 }
 
 }  // namespace
@@ -367,7 +378,12 @@ Task<Result<bool>> GroupAdmin::erase_key(GroupName group, std::string key) {
     MR_CO_TRY(const auto workers, co_await workers_of(group, true));
     MR_CO_TRY(const State state, co_await with_replica(group));
     const TableName table = workers ? keyed::table_of(workers->record()) : marked_table(state).value_or(TableName{});
-    if (!table.table.empty() && client_.controller.is_dry_run()) co_return false;
+    if (!table.table.empty() && client_.controller.is_dry_run()) {
+        const std::string log = std::string{kStateStreamPrefix} + group.group;
+        MR_CO_TRY_VOID(co_await check_may_write(client_.controller, group.scope, log));
+        MR_CO_TRY_VOID(co_await check_may_write(client_.controller, table.scope, table.table + "_kvtable"));
+        co_return false;
+    }
     if (!table.table.empty() && workers) co_return co_await workers->erase_key(std::move(key));
     co_return Error{ErrorCode::kFailedPrecondition,
                     "reader group " + group.to_string() + " has no workers with a table"};
@@ -379,6 +395,7 @@ Task<Result<void>> GroupAdmin::reset_readers(GroupName group, GroupConfig config
     if (!is_dry_run) recovered_.erase(group.to_string());
     const auto restart = [&](Replica& replica) -> Task<Result<void>> {
         MR_CO_TRY(Config next, co_await to_stored_config(client_, config));
+        const bool sets_flag = !is_dry_run && !replica.state().resetting;
         for (bool accepted = false; !accepted;) {
             MR_CO_TRY(const Config current, co_await fetch_config(client_.controller, group));
             next.id = current.id;
@@ -386,7 +403,14 @@ Task<Result<void>> GroupAdmin::reset_readers(GroupName group, GroupConfig config
             // If this process dies after the controller's update, the flag makes the readers finish the reset.
             if (!is_dry_run)
                 MR_CO_TRY_VOID(co_await replica.write([](const State&) { return Updates{SetResetting{true}}; }));
-            MR_CO_TRY(accepted, co_await update_config(client_.controller, group, next, ticket));
+            const Result<bool> updated = co_await update_config(client_.controller, group, next, ticket);
+            // After a refusal, the flag would make the group wait for a reset that never comes.
+            if (!updated && updated.error().fate() == Fate::kNotApplied && sets_flag) {
+                (void)co_await replica.write([&](const State& state) {
+                    return state.config.generation == next.generation ? Updates{SetResetting{false}} : Updates{};
+                });
+            }
+            MR_CO_TRY(accepted, updated);
         }
         if (is_dry_run) co_return ok();
         ++next.generation;

@@ -31,7 +31,6 @@ Task<Result<StreamStorage>> StreamAdmin::storage(StreamName stream) {
     std::map<ContainerId, SegmentId> newest;
     for (const SegmentId segment : segments)
         newest[container_of(segment_name(stream, segment), static_cast<std::uint32_t>(containers))] = segment;
-    storage.containers = std::ssize(newest);
     MR_CO_TRY(const auto infos, co_await questions.infos(stream, segments));
     const auto add = [&](SegmentId segment, Result<wire::StreamSegmentInfo> found) -> Task<Result<void>> {
         MR_CO_TRY(const wire::StreamSegmentInfo info, std::move(found));
@@ -44,12 +43,13 @@ Task<Result<StreamStorage>> StreamAdmin::storage(StreamName stream) {
             container_of(segment_name(stream, segment), static_cast<std::uint32_t>(containers));
         if (newest.at(container) != segment) co_return ok();
         MR_CO_TRY(const std::int64_t live, co_await figure(segment, StoredFigure::kLiveBytes));
+        if (live < 0) co_return ok();  // the user may not see the totals
+        ++storage.containers;
         MR_CO_TRY(const std::int64_t dead, co_await figure(segment, StoredFigure::kDeadBytes));
         MR_CO_TRY(const std::int64_t stored, co_await figure(segment, StoredFigure::kStoredBytes));
         // A server that does not compress has no such figure.
-        storage.container_stored_bytes +=
-            stored >= 0 ? stored : std::max<std::int64_t>(live, 0) + std::max<std::int64_t>(dead, 0);
-        storage.container_live_bytes += std::max<std::int64_t>(live, 0);
+        storage.container_stored_bytes += stored >= 0 ? stored : live + std::max<std::int64_t>(dead, 0);
+        storage.container_live_bytes += live;
         storage.container_dead_bytes += std::max<std::int64_t>(dead, 0);
         co_return ok();
     };

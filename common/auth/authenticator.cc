@@ -8,6 +8,7 @@
 #include "common/auth/crypto.h"
 #include "common/auth/key_fetcher.h"
 #include "common/auth/password_checker.h"
+#include "common/auth/roles.h"
 #include "common/auth/text.h"
 #include "common/runtime/crossing.h"
 #include "common/telemetry/audit.h"
@@ -55,9 +56,19 @@ Error throttled_error() {
             "too many attempts to authenticate from this address have failed; try again later"};
 }
 
-// REQUIRES: the caller has proved the user's name with `method`.
-Result<Identity> logged_in(std::shared_ptr<const User> user, LoginMethod method, std::optional<WallTime> expires = {}) {
-    if (user->may_log_in_with(method)) return Identity{false, std::move(user), expires};
+// A digest of each password, in the order of PasswordChecker::Outcome::index. A hash has a secret salt, so its digest
+// does not help to guess the password.
+std::vector<std::string> secrets_of(const User& user) {
+    std::vector<std::string> digests;
+    for (const auto* const hash : {&user.password, &user.old_password})
+        if (*hash) digests.push_back(encode_hex(hmac_sha512("login", (*hash)->to_string()).substr(0, 8)));
+    return digests;
+}
+
+// REQUIRES: the caller has proved the user's name.
+Result<Identity> logged_in(std::shared_ptr<const User> user, Proof proof, std::optional<WallTime> expires = {}) {
+    const LoginMethod method = proof.method;
+    if (user->may_log_in_with(method)) return Identity{false, std::move(user), expires, std::move(proof)};
     return unauthenticated("user '" + user->name + "' may not log in with the method '" +
                            std::string{login_method_name(method)} +
                            "'. The operator chooses the methods with 'millrace user login'");
@@ -100,6 +111,20 @@ void count_and_log(const Checked& checked, const std::string& peer) {
 
 }  // namespace
 
+std::string Identity::why_not(Permission permission, std::string_view resource) const {
+    return "user '" + std::string{name()} + "' needs " + std::string{permission_name(permission)} + " on " +
+           std::string{resource} + ", which `" + grant_command(name(), permission, resource) + "` gives";
+}
+
+std::string Identity::why_not_owner(GroupAccess access, std::string_view resource, std::string_view owner,
+                                    bool changes_its_streams) const {
+    if (access == GroupAccess::kLook || node || user->name == owner) return "";
+    if (owner.empty() && (access == GroupAccess::kJoin || changes_its_streams)) return "";
+    if (gives_group(user->rules, resource)) return "";
+    return "user '" + user->name + "' is not the owner of the group, and so needs `" +
+           grant_command(user->name, Permission::kReadUpdate, resource) + "`";
+}
+
 class Authenticator::State {
 public:
     State(const Runtime& runtime, const TokenAuthority& tokens, AuthenticatorOptions options)
@@ -115,7 +140,10 @@ public:
     const Executor& executor() const { return runtime_.executor; }
 
     void set_users(Users users) {
-        users_ = std::move(users);
+        {
+            const MutexLock lock{users_mutex_};
+            std::swap(users_, users);
+        }
         passwords_.forget_removed_users();
         ++version_;
     }
@@ -134,6 +162,13 @@ public:
     }
 
     std::uint64_t version() const { return version_; }
+
+    std::shared_ptr<const User> user_now(const std::string& name, const Proof& proof) const {
+        const MutexLock lock{users_mutex_};
+        std::shared_ptr<const User> user = with_roles(name, proof.roles);
+        if (!user || !user->may_log_in_with(proof.method)) return nullptr;
+        return proof.password.empty() || std::ranges::count(secrets_of(*user), proof.password) > 0 ? user : nullptr;
+    }
 
     Task<Result<Identity>> authenticate(Credentials credentials, bool is_attempt) {
         const auto pass = gate_.enter();
@@ -198,7 +233,12 @@ private:
             co_return by_bearer(header->secret, credentials);
         }
         const auto outcome = co_await passwords_.check(header->user, std::move(header->secret), credentials.peer);
-        co_return Checked{metrics_.password, shown_name(header->user), identity_of(outcome)};
+        Result<Identity> identity = identity_of(outcome);
+        if (identity) {
+            std::vector<std::string> secrets = secrets_of(*identity->user);
+            if (outcome.index < secrets.size()) identity->proof.password = std::move(secrets[outcome.index]);
+        }
+        co_return Checked{metrics_.password, shown_name(header->user), std::move(identity)};
     }
 
     void record(const Checked& checked, const std::string& peer) {
@@ -228,13 +268,13 @@ private:
         const auto fits = [&](const ScramKeys& keys) { return equal_in_constant_time(ticket_of(name, keys), ticket); };
         return {metrics_.scram, shown_name(name),
                 user && std::ranges::any_of(user->scram, fits)
-                    ? logged_in(user, LoginMethod::kPassword)
+                    ? logged_in(user, {LoginMethod::kPassword})
                     : unauthenticated("the user name or the password is wrong")};
     }
 
     static Result<Identity> identity_of(const PasswordChecker::Outcome& outcome) {
         using enum PasswordChecker::Verdict;
-        if (outcome.verdict == kRight && outcome.user) return logged_in(outcome.user, LoginMethod::kPassword);
+        if (outcome.verdict == kRight && outcome.user) return logged_in(outcome.user, {LoginMethod::kPassword});
         if (outcome.verdict == kThrottled) return throttled_error();
         if (outcome.verdict == kBusy)
             return Error{ErrorCode::kUnavailable, "the server cannot check another password now; try again later"};
@@ -250,7 +290,7 @@ private:
         const auto method =
             credentials.certificate_is_own ? LoginMethod::kCertificate : LoginMethod::kForeignCertificate;
         return {metrics_.certificate, credentials.certificate_name,
-                user ? logged_in(user, method)
+                user ? logged_in(user, {method})
                      : unauthenticated("the certificate's common name is not a user of this server")};
     }
 
@@ -304,16 +344,26 @@ private:
                         "the server does not have the token's key, and is asking the provider; try again later"};
     }
 
-    // Adds the rules of the token's roles to those of its user. With a role, the user needs no line of its own.
-    std::shared_ptr<const User> user_of(const GoodBearer& bearer) const {
-        const std::string& subject = bearer.claims.subject;
-        if (!may_name(*bearer.issuer, subject)) return nullptr;
+    std::vector<std::string> roles_in_force(const GoodBearer& bearer) const {
+        std::vector<std::string> roles = bearer.claims.roles;
+        std::erase_if(roles,
+                      [&](const std::string& name) { return !find_role(name) || !may_name(*bearer.issuer, name); });
+        return roles;
+    }
+
+    std::shared_ptr<const User> find_role(const std::string& name) const {
+        std::shared_ptr<const User> role = users_.find(name);
+        return role && role->may_log_in_with(LoginMethod::kRole) ? role : nullptr;
+    }
+
+    // Adds the rules of the roles to those of the user. With a role, the user needs no line of its own.
+    std::shared_ptr<const User> with_roles(const std::string& subject, const std::vector<std::string>& roles) const {
         std::shared_ptr<const User> own = users_.find(subject);
         std::optional<User> sum;
         std::uint16_t number = 0;
-        for (const std::string& name : bearer.claims.roles) {
-            const auto role = users_.find(name);
-            if (!role || !role->may_log_in_with(LoginMethod::kRole) || !may_name(*bearer.issuer, name)) continue;
+        for (const std::string& name : roles) {
+            const auto role = find_role(name);
+            if (!role) continue;
             if (!sum) sum = own ? *own : User{spelled_login_name(subject), std::nullopt, {}};
             ++number;
             for (const Rule& rule : role->rules) sum->rules.push_back({rule.pattern, rule.permission, number});
@@ -329,8 +379,9 @@ private:
         const BearerPolicy& policy = (*bearer)->issuer->policy;
         if (const auto in_time = claims.check_time(runtime_.clock.wall_now()); !in_time)
             return {metrics_.bearer, claims.subject, in_time.error()};
-        if (auto user = user_of(**bearer))
-            return {metrics_.bearer, claims.subject, logged_in(std::move(user), LoginMethod::kToken, claims.expires)};
+        const Proof proof{.method = LoginMethod::kToken, .roles = roles_in_force(**bearer)};
+        if (auto user = with_roles(claims.subject, proof.roles); user && may_name(*(*bearer)->issuer, claims.subject))
+            return {metrics_.bearer, claims.subject, logged_in(std::move(user), proof, claims.expires)};
         std::string why = "the token's subject ('" + policy.user_claim + "') is not a user of this server";
         if (!policy.roles_claim.empty()) why += ", and '" + policy.roles_claim + "' names none of its roles";
         return {metrics_.bearer, claims.subject, unauthenticated(std::move(why))};
@@ -370,6 +421,8 @@ private:
     const AuthenticatorOptions options_;
     const AuthenticatorMetrics metrics_;
     const std::string digest_key_ = secure_random_bytes(64);
+    // Other threads read the users under this mutex. The executor, which alone changes them, reads them without it.
+    mutable Mutex users_mutex_;
     Users users_;
     PasswordChecker passwords_;
     std::vector<TokenIssuer> issuers_;  // its size never changes
@@ -402,7 +455,12 @@ Task<Result<Identity>> Authenticator::authenticate(Credentials credentials) {
     co_return co_await on(state_->executor(), at_home);
 }
 
-Task<Result<Identity>> Authenticator::check_again(Credentials credentials) {
+Task<Result<Identity>> Authenticator::check_again(Credentials credentials, Identity before) {
+    if (before.user && !before.proof.password.empty()) {
+        before.user = user_now(before.user->name, before.proof);
+        if (!before.user) co_return unauthenticated("the user was removed, or its password has changed");
+        co_return before;
+    }
     co_return co_await on(state_->executor(), [&] { return state_->authenticate(std::move(credentials), false); });
 }
 
@@ -421,6 +479,10 @@ Task<std::vector<std::shared_ptr<const User>>> Authenticator::users() {
 
 Task<bool> Authenticator::is_reserved(std::string id_resource) {
     co_return co_await on(state_->executor(), [&] { return state_->is_reserved(std::move(id_resource)); });
+}
+
+std::shared_ptr<const User> Authenticator::user_now(const std::string& name, const Proof& proof) const {
+    return state_->user_now(name, proof);
 }
 
 std::uint64_t Authenticator::version() const { return state_->version(); }

@@ -28,12 +28,20 @@ struct Credentials {
     bool certificate_is_own = false;  // see tls::peer_is_own()
 };
 
+// What a call does with a reader group, a Kafka group, a queue or a bookmark.
+enum class GroupAccess : std::uint8_t {
+    kLook,
+    kJoin,    // also takes events, skips them, or commits
+    kChange,  // resets, configures or deletes it
+};
+
 // Describes the caller of one call. Do not keep it for later calls, because the user may be removed.
 struct Identity {
     bool node = false;                 // another server, which may do everything
     std::shared_ptr<const User> user;  // null for a node
     // When the bearer token expires. Pass it to TokenAuthority::issue() as `not_after`.
     std::optional<WallTime> expires;
+    Proof proof{};
 
     std::string_view name() const { return user ? std::string_view{user->name} : "(node)"; }
     Permission permission_on(std::string_view resource, Spelling spelling = Spelling::kExact) const {
@@ -43,15 +51,12 @@ struct Identity {
     bool may(Permission permission, std::string_view resource, Spelling spelling = Spelling::kExact) const {
         return includes(permission_on(resource, spelling), permission);
     }
-    // Whether the caller counts as the owner of a group or bookmark, whose record names `owner` or nobody.
-    bool owns_group(std::string_view resource, std::string_view owner) const {
-        return node || (user && (user->name == owner || gives_group(user->rules, resource)));
-    }
-    // Explains a refusal for that reason.
-    std::string why_not_owner(std::string_view resource) const {
-        return "user '" + std::string{name()} + "' is not the owner, and so needs READ_UPDATE on " +
-               std::string{resource} + ", which 'millrace user grant --group' gives";
-    }
+    // Explains that may() is false, with the command that grants the permission.
+    std::string why_not(Permission permission, std::string_view resource) const;
+    // A group is for its `owner`, and for those whose rules name it. Any reader may join a group without an owner, and
+    // a caller who `changes_its_streams` may change it. Explains a refusal, and is otherwise empty.
+    std::string why_not_owner(GroupAccess access, std::string_view resource, std::string_view owner,
+                              bool changes_its_streams) const;
     bool administrator() const { return may(Permission::kReadUpdate, root_resource()); }
 };
 
@@ -89,12 +94,15 @@ public:
     // - kUnavailable: too many attempts from this address have failed, too many checks are waiting, the token's key
     //   is being fetched, or close() has begun. The credentials were not checked.
     Task<Result<Identity>> authenticate(Credentials credentials);
-    // The same for the server's own check of an open connection, which is no attempt to log in.
-    Task<Result<Identity>> check_again(Credentials credentials);
+    // The same for the server's own check of an open connection, which is no attempt to log in. `before` is the last
+    // result, with which a changed password needs no slow hash.
+    Task<Result<Identity>> check_again(Credentials credentials, Identity before);
     // A user who is unknown or has no SCRAM keys gets a salt too, so that the answer shows nothing.
     Task<ScramSalt> scram_salt(std::string name);
     // Errors: as authenticate().
     Task<Result<ScramLogin>> check_scram(std::string name, ScramProof proof, std::string peer);
+    // The user as it is now, or null if a login with this proof would fail now. It never waits.
+    std::shared_ptr<const User> user_now(const std::string& name, const Proof& proof) const;
     // Sorted by name.
     Task<std::vector<std::shared_ptr<const User>>> users();
     // See Users::reserves().

@@ -62,12 +62,48 @@ std::string signed_token(const std::string& key, const std::map<std::string, std
     return text + "." + encode_base64url(hmac_sha512(key, text));
 }
 
-std::optional<Grant> grant_of_claim(std::string_view name, std::string_view value) {
+Permission permission_of_word(std::string_view word) {
     using enum Permission;
-    Permission permission = kNone;
     for (const Permission one : {kAppend, kRead, kReadAppend, kReadUpdate})
-        if (value == permission_name(one)) permission = one;
-    if (permission == kNone) return std::nullopt;
+        if (word == permission_name(one)) return one;
+    return kNone;
+}
+
+void add_basis(std::map<std::string, std::string>& claims, const Basis& basis) {
+    const auto add = [&claims](const char* name, const std::string& word) {
+        if (!word.empty()) claims[name].append(claims[name].empty() ? "" : " ").append(word);
+    };
+    add("login", std::string{login_method_name(basis.proof.method)});
+    add("login", basis.proof.password);
+    for (const std::string& role : basis.proof.roles) add("roles", percent_encoded(role));
+    for (const auto& [resource, need] : basis.needs) {
+        add("needs", percent_encoded(resource) + "," + std::string{permission_name(need.permission)} +
+                         (need.spelling == Spelling::kEither ? ",either" : ""));
+    }
+    add("rules", basis.rules);
+    if (basis.next_segment) add("next", std::to_string(basis.next_segment->value));
+}
+
+std::optional<Basis> basis_of_claims(const nlohmann::json& claims) {
+    std::string_view login = text_member(claims, "login");
+    const Result<LoginMethod> method = parse_login_method(take_until(login, ' '));
+    if (!method) return std::nullopt;
+    Basis basis{.proof = {*method, std::string{login}}, .rules = std::string{text_member(claims, "rules")}};
+    for (const std::string_view role : split(text_member(claims, "roles"), " "))
+        basis.proof.roles.push_back(percent_decoded(role));
+    for (std::string_view rest : split(text_member(claims, "needs"), " ")) {
+        Basis::Need& need = basis.needs[percent_decoded(take_until(rest, ','))];
+        need.permission = permission_of_word(take_until(rest, ','));
+        need.spelling = rest.empty() ? Spelling::kExact : Spelling::kEither;
+    }
+    if (const auto next = parse_number<std::int64_t>(text_member(claims, "next")))
+        basis.next_segment = SegmentId{*next};
+    return basis;
+}
+
+std::optional<Grant> grant_of_claim(std::string_view name, std::string_view value) {
+    const Permission permission = permission_of_word(value);
+    if (permission == Permission::kNone) return std::nullopt;
     if (name == kEverythingClaim) return Grant::everything(permission);
 
     constexpr std::string_view kScope = "prn::/scope:";
@@ -82,6 +118,34 @@ std::optional<Grant> grant_of_claim(std::string_view name, std::string_view valu
 }
 
 }  // namespace
+
+std::string digest_of_rules(const Rules& rules) {
+    std::string text;
+    for (const Rule& rule : rules) text += std::to_string(rule.role) + rule.to_string() + ";";
+    return encode_hex(hmac_sha512("rules", text).substr(0, 8));
+}
+
+bool Basis::holds_for(const Rules& current) const {
+    if (!rules.empty() && rules != digest_of_rules(current)) return false;
+    return std::ranges::all_of(needs, [&current](const auto& one) {
+        const auto& [resource, need] = one;
+        // Only a controller can look up the topic's exact name.
+        if (need.spelling == Spelling::kEither && depends_on_spelling(current, resource)) return false;
+        return includes(permission_on(current, resource, need.spelling), need.permission);
+    });
+}
+
+bool VerifiedToken::predates(Permission permission, std::string_view segment) const {
+    if (!basis || !basis->next_segment) return false;
+    take_until(segment, '/');
+    if (take_until(segment, '/').ends_with("_kvtable")) return false;
+    const auto number = parse_number<std::int32_t>(take_until(segment, '.'));
+    if (!number || *number < basis->next_segment->number()) return false;
+    if (!includes(Permission::kAppend, permission)) return true;
+    // Pravega's Python writer panics if a successor refuses its token. So an append goes to any later epoch.
+    take_until(segment, '.');
+    return parse_number<std::int32_t>(take_until(segment, '#')).value_or(0) <= basis->next_segment->epoch().number();
+}
 
 bool VerifiedToken::may(Permission permission, std::string_view segment) const {
     const std::string_view scope = take_until(segment, '/');
@@ -123,7 +187,7 @@ Result<void> TokenAuthority::load_keys(std::string_view text) {
 }
 
 Result<std::string> TokenAuthority::issue(std::string_view user, const std::vector<Grant>& grants,
-                                          std::optional<WallTime> not_after) const {
+                                          std::optional<WallTime> not_after, const std::optional<Basis>& basis) const {
     std::map<std::string, Permission> granted;
     for (const Grant& grant : grants) {
         if (!grant.covers_everything && !(is_plain_name(grant.scope) && is_plain_name(grant.stream, grant.scope)))
@@ -135,6 +199,7 @@ Result<std::string> TokenAuthority::issue(std::string_view user, const std::vect
     std::map<std::string, std::string> claims{
         {"sub", "segmentstoreresource"}, {"aud", std::string{kDelegationAudience}}, {"user", percent_encoded(user)}};
     for (const auto& [resource, permission] : granted) claims[resource] = permission_name(permission);
+    if (basis) add_basis(claims, *basis);
 
     const auto current = keys();
     if (current->empty()) return Error{ErrorCode::kFailedPrecondition, "the server has no key to sign tokens with"};
@@ -191,6 +256,7 @@ Result<VerifiedToken> TokenAuthority::verify(std::string_view token) const {
     }
     if (audience != kDelegationAudience) return unauthenticated("the token is not meant for a segment store");
     verified.user = percent_decoded(text_member(*claims, "user"));
+    verified.basis = basis_of_claims(*claims);
     for (auto claim = claims->begin(); claim != claims->end(); ++claim) {
         if (!claim->is_string()) continue;
         if (auto grant = grant_of_claim(claim.key(), claim->get_ref<const std::string&>()))

@@ -7,15 +7,18 @@
 
 #include <chrono>
 #include <cstddef>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "common/auth/users.h"
 #include "common/base/mutex.h"
 #include "common/base/result.h"
 #include "common/model/permission.h"
+#include "common/model/segment_name.h"
 #include "common/runtime/clock.h"
 
 namespace millrace::auth {
@@ -39,6 +42,33 @@ struct Grant {
     static Grant everything(Permission permission) { return {"", "", permission, true}; }
 };
 
+// How a user has logged in. It holds no secret.
+struct Proof {
+    LoginMethod method = LoginMethod::kPassword;
+    std::string password{};            // a digest of the stored hash that has matched; may be empty
+    std::vector<std::string> roles{};  // those of a bearer token that have lent their rules
+};
+
+// What a delegation token rests on. A store compares this with its own users, so a withdrawal ends the token at once,
+// while other changes of the user disturb no client, in whichever order the nodes learn of them.
+struct Basis {
+    struct Need {
+        Permission permission = Permission::kNone;
+        Spelling spelling = Spelling::kExact;
+    };
+    // More of them would make the token too large. It then rests on all rules.
+    static constexpr std::size_t kNeedsMax = 8;
+
+    Proof proof;
+    std::map<std::string, Need> needs{};  // by resource
+    std::string rules{};                  // if not empty, the user's rules must keep this digest_of_rules()
+    // The stream's epoch, and its first unused segment number. A later stream of that name has no lower numbers.
+    std::optional<SegmentId> next_segment{};
+
+    bool holds_for(const Rules& current) const;
+};
+std::string digest_of_rules(const Rules& rules);
+
 // The contents of a token whose signature is right. The token may have expired.
 struct VerifiedToken {
     bool node = false;  // a node token; its only grant is everything(kReadUpdate)
@@ -46,9 +76,12 @@ struct VerifiedToken {
     std::vector<Grant> grants;
     WallTime issued;
     WallTime expires;
+    std::optional<Basis> basis{};  // a node token has none, nor has a token of version 0.7
 
     // Ignores the time. Only Grant::everything() covers a name that is not "<scope>/<stream>/<segment>", such as "".
     bool may(Permission permission, std::string_view segment) const;
+    // Whether the segment may belong to a later stream of the same name, so that its user needs a new token.
+    bool predates(Permission permission, std::string_view segment) const;
     // Also true if the token was issued more than kMaxClockSkew after `now`. So a clock that jumps cannot give a token
     // a long life.
     bool expired(WallTime now) const { return now >= expires || now + kMaxClockSkew < issued; }
@@ -70,7 +103,8 @@ public:
     // Errors: kInvalidArgument if a scope or stream has a character outside [A-Za-z0-9._-]; kFailedPrecondition
     // without keys.
     Result<std::string> issue(std::string_view user, const std::vector<Grant>& grants,
-                              std::optional<WallTime> not_after = std::nullopt) const;
+                              std::optional<WallTime> not_after = std::nullopt,
+                              const std::optional<Basis>& basis = std::nullopt) const;
     // The end of the configured life, counted from now. A caller that signs later can pass it as `not_after`.
     WallTime end_of_life() const { return clock_.wall_now() + life_; }
 

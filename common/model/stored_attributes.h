@@ -24,6 +24,12 @@ enum class StoredFigure : std::uint8_t {
     kStoredBytes,   // the space that the container's live and dead bytes take after compression
 };
 
+// With security on, only a user with READ on the root gets values for these.
+constexpr bool is_containers_total(StoredFigure figure) {
+    using enum StoredFigure;
+    return figure == kLiveBytes || figure == kDeadBytes || figure == kStoredBytes;
+}
+
 inline AttributeId stored_attribute(StoredFigure figure) {
     return tagged_attribute("mr-store", static_cast<std::int64_t>(figure));
 }

@@ -107,10 +107,8 @@ audit::Entry audit_entry(const proto::ControllerMethod& row, const rpc::Request&
     if (row.request == "ClusterChange") {
         entry.object = "cluster";
         entry.detail = subject->change;
-    } else if (!subject->change.empty()) {
-        entry.object = subject->change;
     } else {
-        entry.object = subject->name.empty() ? subject->scope : subject->scope + "/" + subject->name;
+        entry.object = subject->described();
     }
     if (row.log == proto::Log::kYes && entry.detail.empty()) entry.detail = detail_of(row, request.body);
     return entry;

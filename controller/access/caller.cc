@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "common/auth/roles.h"
 #include "controller/access/schema_calls.h"
 
 namespace millrace::controller::access {
@@ -61,14 +62,40 @@ Object Caller::spelled(const Object& object) const {
     return {object.scope, auth::stream_resource(object.scope, found->second), object.takes_appends};
 }
 
+void Caller::set_spelling(const StreamName& stream, std::string name) {
+    needs_.erase(auth::stream_resource(stream.scope, stream.stream));  // the next check notes the exact name
+    spellings_[stream] = std::move(name);
+}
+
 bool Caller::needs_spelling(const Object& object) const {
     return object.stream && !spellings_.contains(*object.stream) && identity_.user &&
            auth::depends_on_spelling(identity_.user->rules, object.resource);
 }
 
+Permission Caller::rely_on(const std::string& resource, auth::Spelling spelling) const {
+    const Permission held = identity_.permission_on(resource, spelling);
+    if (held < Permission::kAppend || needs_all_rules_) return held;
+    needs_[resource] = {held, spelling};
+    needs_all_rules_ = needs_.size() > auth::Basis::kNeedsMax;
+    return held;
+}
+
+auth::Basis Caller::basis() const {
+    // A deleted stream of a group has no exact name.
+    const auto lacks_name = [this](const auto& one) {
+        return one.second.spelling == auth::Spelling::kEither &&
+               auth::depends_on_spelling(identity_.user->rules, one.first);
+    };
+    if (needs_all_rules_ || std::ranges::any_of(needs_, lacks_name))
+        return {.proof = identity_.proof, .rules = auth::digest_of_rules(identity_.user->rules)};
+    return {.proof = identity_.proof, .needs = needs_};
+}
+
 // A tenant's wildcard must not reach the system's own scopes. The registry's user has a rule that spells out its scope.
 bool Caller::may_enter(const std::string& scope) const {
-    if (!scope.starts_with('_') || identity_.administrator()) return true;
+    if (!scope.starts_with('_')) return true;
+    needs_all_rules_ = true;
+    if (identity_.administrator()) return true;
     const auth::Rule own{auth::scope_resource(auth::kRegistryScope), Permission::kReadUpdate};
     return scope == auth::kRegistryScope && identity_.user && std::ranges::count(identity_.user->rules, own) > 0;
 }
@@ -81,8 +108,7 @@ Permission Caller::permission_on(const Object& object) const {
     using enum Permission;
     if (!may_enter(object.scope)) return kNone;
     const Object known = spelled(object);
-    const Permission held =
-        identity_.permission_on(known.resource, known.stream ? auth::Spelling::kEither : auth::Spelling::kExact);
+    const Permission held = rely_on(known.resource, known.stream ? auth::Spelling::kEither : auth::Spelling::kExact);
     if (object.takes_appends || held == kReadUpdate) return held;
     return includes(held, kRead) ? kRead : kNone;
 }
@@ -98,11 +124,12 @@ Error Caller::denied(const std::string& why) const {
 Result<void> Caller::need(Permission permission, const Object& object) const {
     if (includes(permission_on(object), permission)) return ok();
     if (permission == Permission::kAppend && !object.takes_appends) permission = Permission::kReadUpdate;
-    std::string why = "needs " + std::string{auth::permission_name(permission)} + " on " + spelled(object).resource;
-    if (!may_enter(object.scope)) why += ", and must be an administrator to use an internal scope";
-    if (object.scope.empty() && permission == Permission::kReadUpdate)
-        why += ", which 'millrace user grant --admin' gives";
-    return denied(why);
+    if (!may_enter(object.scope)) {
+        return Error{ErrorCode::kPermissionDenied,
+                     "only administrators may use an internal scope, so " +
+                         identity_.why_not(Permission::kReadUpdate, auth::root_resource())};
+    }
+    return Error{ErrorCode::kPermissionDenied, identity_.why_not(permission, spelled(object).resource)};
 }
 
 Result<Allowance> Caller::check(const proto::ControllerMethod& row, const Subject& subject) const {
@@ -150,9 +177,11 @@ Result<Allowance> Caller::check_stream(const proto::ControllerMethod& row, const
     // A conversion gives the stream this name, which may lie under another user's prefix.
     if (subject.topic.find('_') != std::string::npos)
         MR_TRY_VOID(need(row.permission, Object::of_topic(name.scope, subject.topic)));
-    if (row.rule == Rule::kAsSubscriber)
-        MR_TRY_VOID(need(to_use_groups_, Object::of_group(subject.subscriber.value())));
     Allowance allowance;
+    if (row.rule == Rule::kAsSubscriber) {
+        MR_TRY_VOID(need(Permission::kRead, Object::of_group(subject.subscriber.value())));
+        allowance.borrowed_group = unless_owned(*subject.subscriber);
+    }
     if (row.token == proto::Token::kRead || row.token == proto::Token::kReadUpdate) {
         const Permission permission =
             row.token == proto::Token::kRead ? Permission::kRead : permission_on(Object::of_stream(name));
@@ -179,7 +208,7 @@ Result<Allowance> Caller::check_token(const proto::ControllerMethod& row, const 
     }
 
     // The readers of a group write its state.
-    const Permission to_write = group ? to_use_groups_ : Permission::kAppend;
+    const Permission to_write = group ? Permission::kRead : Permission::kAppend;
     const bool only_reads = subject.operation == pb::StreamInfo::READ;
     if (subject.operation == pb::StreamInfo::WRITE) MR_TRY_VOID(need(to_write, object));
     MR_TRY_VOID(need(only_reads ? Permission::kRead : row.permission, object));
@@ -211,9 +240,7 @@ Result<Allowance> Caller::check_new_stream(const Subject& subject) const {
 
 Result<Allowance> Caller::check_group(const proto::ControllerMethod& row, const Subject& subject) const {
     const stream::ReaderGroupName group{subject.scope, subject.name};
-    if (!owns_by_prefix(Object::of_group(group))) MR_TRY_VOID(need(Permission::kRead, Object::of_scope(group.scope)));
-    MR_TRY_VOID(need(row.rule == Rule::kAlways ? row.permission : std::max(row.permission, to_use_groups_),
-                     Object::of_group(group)));
+    MR_TRY_VOID(need(row.permission, Object::of_group(group)));
     // A subscriber keeps events from being deleted, which a mere reader of the stream must not do.
     const Permission on_streams = subject.group.subscribes ? Permission::kReadUpdate : Permission::kRead;
     for (const StreamName& name : subject.group.streams) MR_TRY_VOID(need(on_streams, Object::of_stream(name)));
@@ -236,20 +263,23 @@ Result<void> Caller::check_stored(const proto::ControllerMethod& row, const stre
     const auto allows = [&](const StreamName& name) { return permission_on(Object::of_stream(name)) >= needed; };
     if (std::ranges::all_of(stored.streams, allows)) return ok();
     // The message must not name the streams.
-    return denied("needs " + std::string{auth::permission_name(needed)} + " on every stream of the " +
-                  (row.request == "BookmarkRequest" ? "bookmark or " : "") + "reader group " + group.to_string() +
-                  ", or READ_UPDATE on " + Object::of_group(group).resource);
+    return denied(
+        "needs " + std::string{auth::permission_name(needed)} + " on every stream of the " +
+        (row.request == "BookmarkRequest" ? "bookmark or " : "") + "reader group " + group.to_string() + ", or `" +
+        auth::grant_command(identity_.name(), Permission::kReadUpdate, Object::of_group(group).resource) + "`");
 }
 
-Result<void> Caller::check_owner(const stream::ReaderGroupName& group, const GroupStreams& stored,
-                                 const std::string& owner) const {
-    const std::string resource = Object::of_group(group).resource;
+Result<void> Caller::check_owner(auth::GroupAccess access, const stream::ReaderGroupName& group,
+                                 const GroupStreams& stored, const std::string& owner) const {
     const auto may_delete = [&](const StreamName& name) {
         return permission_on(Object::of_stream(name)) == Permission::kReadUpdate;
     };
-    if (identity_.owns_group(resource, owner)) return ok();
-    if (!stored.streams.empty() && std::ranges::all_of(stored.streams, may_delete)) return ok();
-    return Error{ErrorCode::kPermissionDenied, identity_.why_not_owner(resource)};
+    const bool changes_all = !stored.streams.empty() && std::ranges::all_of(stored.streams, may_delete);
+    std::string why = identity_.why_not_owner(access, Object::of_group(group).resource, owner, changes_all);
+    if (!why.empty()) return Error{ErrorCode::kPermissionDenied, std::move(why)};
+    // READ on another's group counts only from a rule that names the group.
+    if (access != auth::GroupAccess::kLook && !owner.empty() && owner != identity_.name()) needs_all_rules_ = true;
+    return ok();
 }
 
 }  // namespace millrace::controller::access

@@ -39,23 +39,23 @@ struct Object {
 // The outcome of a check that passed.
 struct Allowance {
     std::vector<auth::Grant> grants;  // for the reply's token; empty if it has none
-    // If set, the call may run only if the caller also passes check_stored() for this group.
+    // If set, the call may run only if the caller also passes check_stored() and check_owner() for this group.
     std::optional<stream::ReaderGroupName> borrowed_group;
     // The token is for a table of the schema registry, of which the controller has no record.
     bool for_registry = false;
+    std::optional<SegmentId> next_segment{};  // see auth::Basis
 };
 
 class Caller {
 public:
-    Caller(auth::Identity identity, Permission to_use_groups)
-        : identity_{std::move(identity)}, to_use_groups_{to_use_groups} {}
+    explicit Caller(auth::Identity identity) : identity_{std::move(identity)} {}
 
     const auth::Identity& identity() const { return identity_; }
 
     // Until set_spelling() has given a stream's exact name, the checks assume the one that suits the user. So a call
     // may run only after a check in which no object needs_spelling().
     bool needs_spelling(const Object& object) const;
-    void set_spelling(const StreamName& stream, std::string name) { spellings_[stream] = std::move(name); }
+    void set_spelling(const StreamName& stream, std::string name);
 
     Permission permission_on(const Object& object) const;
     Result<void> need(Permission permission, const Object& object) const;
@@ -65,12 +65,15 @@ public:
     // groups that read other people's streams.
     Result<void> check_stored(const proto::ControllerMethod& row, const stream::ReaderGroupName& group,
                               const GroupStreams& stored) const;
-    // Keeps a reader from resetting or deleting the groups and bookmarks of other readers. A user who may delete all
-    // their streams passes.
-    Result<void> check_owner(const stream::ReaderGroupName& group, const GroupStreams& stored,
+    // See auth::Identity::why_not_owner().
+    Result<void> check_owner(auth::GroupAccess access, const stream::ReaderGroupName& group, const GroupStreams& stored,
                              const std::string& owner) const;
 
+    // What the checks so far have relied on.
+    auth::Basis basis() const;
+
 private:
+    Permission rely_on(const std::string& resource, auth::Spelling spelling) const;
     Object spelled(const Object& object) const;
     bool may_enter(const std::string& scope) const;
     bool owns_by_prefix(const Object& object) const;
@@ -83,8 +86,9 @@ private:
     Error denied(const std::string& why) const;
 
     auth::Identity identity_;
-    Permission to_use_groups_;
     std::map<StreamName, std::string> spellings_;
+    mutable std::map<std::string, auth::Basis::Need> needs_;
+    mutable bool needs_all_rules_ = false;
 };
 
 }  // namespace millrace::controller::access

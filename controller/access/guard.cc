@@ -33,8 +33,9 @@ std::string token_field(const proto::ControllerMethod& row, std::string token) {
 }
 
 // Tells the handlers that record an owner who is calling. A user's own value of that field must not count.
-void add_caller(const proto::ControllerMethod& row, const std::string& user, std::string& body) {
-    if (row.name == "createReaderGroup") {
+void add_caller(const proto::ControllerMethod& row, const Subject& subject, const std::string& user,
+                std::string& body) {
+    if (row.name == "createReaderGroup" && !subject.wants_no_owner) {
         pb::ReaderGroupConfiguration last;
         last.set_owner(user);
         body += last.SerializeAsString();
@@ -51,11 +52,6 @@ std::string outcome_of(const proto::ControllerMethod& row, const Result<std::str
     const auto* status = message ? message->GetDescriptor()->FindFieldByName("status") : nullptr;
     if (status == nullptr || !message->ParseFromString(*reply)) return "SUCCESS";
     return message->GetReflection()->GetEnum(*message, status)->name();
-}
-
-std::string described(const Subject& subject) {
-    if (!subject.change.empty()) return subject.change;
-    return subject.name.empty() ? subject.scope : subject.scope + "/" + subject.name;
 }
 
 // If a store or another controller refuses this node, the user's credentials are not at fault, and a retry may work.
@@ -99,7 +95,7 @@ public:
         // Besides these two, handlers read only the headers that nodes send to each other, which a user must not forge.
         std::erase_if(request.metadata,
                       [](const auto& one) { return one.first != "host" && one.first != "user-agent"; });
-        Caller caller{std::move(*identity), self->options_.to_use_groups};
+        Caller caller{std::move(*identity)};
         co_return co_await self->handle_for(caller, *row, std::move(request));
     }
 
@@ -114,19 +110,21 @@ private:
         const bool is_change = row.log == proto::Log::kYes && !proto::is_dry_run(request.method);
         const Result<Subject> subject = subject_of(row, request.body);
         if (!subject) co_return refused(caller, row, request, subject.error());
-        const Result<std::string> token = co_await authorize(caller, row, *subject);
+        Result<std::string> token = co_await authorize(caller, row, *subject, peer);
         // Clients ask for missing groups in normal use, so that is no refusal.
         if (!token && token.error().is(ErrorCode::kNotFound)) co_return token;
+        if (!token && token.error().is(ErrorCode::kPermissionDenied))
+            token = std::move(token).error().while_doing("cannot " + purpose_of(row, *subject));
         if (!token) co_return refused(caller, row, request, token.error());
 
-        add_caller(row, std::string{caller.identity().name()}, request.body);
+        add_caller(row, *subject, std::string{caller.identity().name()}, request.body);
         Task<Result<std::string>> work = row.rule == proto::Rule::kListsReadable
                                              ? list_readable(handlers_, caller, row, std::move(request.body))
                                              : run(row, std::move(request), caller.identity().name());
         Result<std::string> reply = without_blame(co_await std::move(work));
         if (is_change && !subject->routine) {
             MR_LOG_INFO("user asked for a change", {"user", caller.identity().name()}, {"call", row.name},
-                        {"object", described(*subject)}, {"outcome", outcome_of(row, reply)}, {"peer", peer});
+                        {"object", subject->described()}, {"outcome", outcome_of(row, reply)}, {"peer", peer});
         }
         // The reply describes any stream that has the name already.
         if (reply && row.name == "createCopy") {
@@ -138,10 +136,9 @@ private:
         co_return reply;
     }
 
-    // Returns the token for the reply, or "". Its life counts from the check of the rules, so that a slow call does not
-    // extend the access of a user who is removed meanwhile.
-    Task<Result<std::string>> authorize(Caller& caller, const proto::ControllerMethod& row,
-                                        const Subject& subject) const {
+    // Returns the token for the reply, or "". Its life counts from the check of the rules.
+    Task<Result<std::string>> authorize(Caller& caller, const proto::ControllerMethod& row, const Subject& subject,
+                                        const std::string& peer) const {
         const auth::Identity& identity = caller.identity();
         MR_CO_TRY(Allowance allowance, caller.check(row, subject));
         const WallTime not_after = std::min(tokens_.end_of_life(), identity.expires.value_or(WallTime::max()));
@@ -151,17 +148,20 @@ private:
             MR_CO_TRY_VOID(co_await options_.admit(subject.scope));
         MR_CO_TRY_VOID(co_await check_spellings(caller, row, subject, allowance));
         // The state stream comes first. A group is created together with it, so the next check cannot miss a new group.
-        MR_CO_TRY(const std::vector<auth::Grant> grants, co_await existing_grants(handlers_, row, subject, allowance));
-        if (allowance.borrowed_group && row.request == "BookmarkRequest" && !subject.of_reader) {
-            MR_CO_TRY_VOID(co_await check_stored_bookmark(handlers_, caller, row, *allowance.borrowed_group));
-        } else if (allowance.borrowed_group) {
-            MR_CO_TRY_VOID(co_await check_stored_group(handlers_, caller, row, *allowance.borrowed_group));
-        }
+        MR_CO_TRY_VOID(co_await fit_grants(handlers_, row, subject, allowance));
+        if (allowance.borrowed_group)
+            MR_CO_TRY_VOID(co_await check_borrowed_group(handlers_, caller, row, subject, allowance));
         if (row.rule == proto::Rule::kWholeScope) {
             MR_CO_TRY_VOID(co_await check_whole_scope(handlers_, caller, subject.scope));
         }
-        if (grants.empty()) co_return std::string{};
-        co_return tokens_.issue(identity.name(), grants, not_after);
+        if (allowance.grants.empty()) co_return std::string{};
+        for (const auth::Grant& grant : allowance.grants) {
+            audit::opened({std::string{identity.name()}, peer, "open", grant.scope + "/" + grant.stream,
+                           std::string{auth::permission_name(grant.permission)}});
+        }
+        auth::Basis basis = caller.basis();
+        basis.next_segment = allowance.next_segment;
+        co_return tokens_.issue(identity.name(), allowance.grants, not_after, basis);
     }
 
     // Repeats the check of the rules with the exact names of the call's topics, if these matter for the user.
@@ -177,7 +177,7 @@ private:
         MR_CO_TRY(const bool has_all, co_await learn_spellings(handlers_, caller, std::move(objects)));
         // Another user may create the stream before the handler runs, or while a token for it lives.
         if (!has_all && is_about_stream && row.name != "checkStreamExists")
-            co_return Error{ErrorCode::kNotFound, "no stream '" + described(subject) + "'"};
+            co_return Error{ErrorCode::kNotFound, "no stream '" + subject.described() + "'"};
         MR_CO_TRY(allowance, caller.check(row, subject));
         co_return ok();
     }
@@ -260,7 +260,6 @@ private:
 
 std::unique_ptr<rpc::Rpc> guard_calls(std::unique_ptr<rpc::Rpc> inner, auth::Authenticator& authenticator,
                                       const auth::TokenAuthority& tokens, GuardOptions options) {
-    MR_CHECK(options.to_use_groups != Permission::kNone);
     return std::make_unique<GuardedRpc>(std::move(inner), authenticator, tokens, std::move(options));
 }
 

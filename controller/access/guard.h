@@ -20,8 +20,6 @@ namespace millrace::controller::access {
 using Admit = std::function<Task<Result<void>>(std::string scope)>;
 
 struct GuardOptions {
-    // The permission on a reader group that lets a user create, join, change and delete it. Pravega's default is kRead.
-    Permission to_use_groups = Permission::kRead;
     Admit admit{};  // sees only calls that the user's rules allow; may be empty
     // Receives the peer and the user of each call whose credentials are right; a node has no user. May be empty.
     std::function<void(const std::string& peer, std::string_view user)> on_login{};

@@ -5,7 +5,10 @@
 
 #include <set>
 
+#include "common/auth/roles.h"
+#include "common/base/text.h"
 #include "common/telemetry/log.h"
+#include "proto/records/bookmarks.pb.h"
 
 namespace millrace::controller::access {
 namespace {
@@ -40,7 +43,6 @@ std::vector<std::pair<std::string, Permission>> least_rules(const ControllerMeth
     if (row.resource == Resource::kScope || row.rule == Rule::kWholeScope) rules.emplace_back(scope, row.permission);
     if (row.resource == Resource::kStream) rules.emplace_back(scope + "/stream:x", row.permission);
     if (row.resource == Resource::kKeyValueTable) rules.emplace_back(scope + "/key-value-table:x", row.permission);
-    if (row.resource == Resource::kReaderGroup) rules.emplace_back(scope, Permission::kRead);
     if (row.resource == Resource::kReaderGroup || row.rule == Rule::kAsSubscriber) {
         rules.emplace_back(scope + "/reader-group:x", Permission::kRead);
     }
@@ -129,6 +131,36 @@ TEST_F(Matrix, TheLeastRulesSufficeAndEachIsNeeded) {
         }
         set_user("ann", rules + "prn::*,NONE");
         expect("ok", row, request_for(row), basic("ann"));
+    }
+}
+
+// Goal: a refusal names all that its user lacks, and a removal takes all of it away again.
+// Method: a user without rights makes each call, and runs the commands of the refusals until the call passes.
+TEST_F(Matrix, ThePrintedGrantsAllowEachCallUntilTheUserIsRemoved) {
+    for (const auto& row : guarded_rows()) {
+        if (row.resource == Resource::kNode) continue;
+        SCOPED_TRACE(row.name);
+        auth::Rules rules{{"prn::/scope:other", Permission::kRead}};
+        Result<std::string> reply = std::string{};
+        for (int grants = 0; grants <= 2; ++grants) {
+            std::string text;
+            for (const auth::Rule& rule : rules) text += rule.to_string() + ";";
+            set_user("ann", text);
+            if (reply = send(row, request_for(row), basic("ann")); reply) break;
+            std::string_view command = reply.error().detail();
+            ASSERT_TRUE(command.starts_with("cannot ")) << command;
+            take_until(command, '`');
+            const std::vector<std::string_view> words = split(take_until(command, '`'), " ");
+            ASSERT_GE(words.size(), 5u) << reply.error().detail();
+            const auto roles = auth::roles_of(words[4].substr(2), words.back()).value();
+            for (const auth::Role& role : roles) auth::grant(rules, role);
+        }
+        ASSERT_EQ(outcome(reply), "ok");
+        const std::size_t at = reply->find("eyJ");
+        EXPECT_TRUE(at == std::string::npos || holds(reply->substr(at)));
+        set_user("ann", "");
+        expect(kStranger, row, request_for(row), basic("ann"));
+        EXPECT_TRUE(at == std::string::npos || !holds(reply->substr(at)));
     }
 }
 
@@ -295,9 +327,14 @@ pb::ReaderGroupInfo group_info(const std::string& name) {
 
 class Guarded : public GuardFixture {
 protected:
-    explicit Guarded(Permission to_use_groups = Permission::kRead) : GuardFixture{to_use_groups} {
+    Guarded() {
         set_user("reader", "prn::/scope:s,READ;prn::/scope:s/stream:x,READ;prn::/scope:s/reader-group:*,READ");
         call("admin", "createScope", scope_info("s")).value();
+    }
+
+    std::string signed_token(const std::string& user, const std::string& stream) {
+        return call<pb::DelegationToken>(user, "getDelegationToken", service::to_info({"s", stream}))
+            ->delegationtoken();
     }
 
     // Describes the grants of the token that the user gets, or the refusal.
@@ -445,28 +482,93 @@ TEST_F(Guarded, AReaderUsesOnlyGroupsOfItsStreams) {
     EXPECT_EQ(outcome(call("reader", "deleteReaderGroup", group_info("mine"))), "ok");
 }
 
-TEST_F(Guarded, AReaderResetsAndDeletesOnlyItsOwnGroups) {
-    const std::string reads = "prn::/scope:s,READ;prn::/scope:s/*,READ;";
+TEST_F(Guarded, AGroupIsForItsOwnerAndForTheRulesThatNameIt) {
+    const std::string reads = "prn::/scope:s/*,READ;";
     set_user("intern", reads);
     pb::ReaderGroupConfiguration config = group_config("g", "x");
     config.set_owner("intern");
     call("reader", "createReaderGroup", config).value();
-    // A node records no owner, as a server without security does not.
-    send(proto::kCreateReaderGroupMethod, group_config("old", "x").SerializeAsString(), tokens_.node_authorization(),
-         "node")
-        .value();
-    for (const std::string name : {"g", "old"}) {
-        EXPECT_EQ(outcome(call("intern", "createReaderGroup", group_config(name, "x"))), "ok");
-        EXPECT_EQ(token("intern", "_RG" + name, Operation::READ_WRITE), "write _RG" + name);
-        EXPECT_EQ(outcome(call("intern", "updateReaderGroup", group_config(name, "x"))), kDenied);
-        EXPECT_EQ(outcome(call("intern", "deleteReaderGroup", group_info(name))), kDenied);
+    // A mirror asks for no owner.
+    config = group_config("shared", "x");
+    config.set_owner("");
+    call("admin", "createReaderGroup", config).value();
+    for (const std::string name : {"g", "shared"}) {
+        const bool may_join = name == "shared";
+        EXPECT_EQ(outcome(call("intern", "getReaderGroupConfig", group_info(name))), "ok");
+        EXPECT_EQ(token("intern", "_RG" + name, Operation::READ_WRITE), (may_join ? "write _RG" : "read _RG") + name);
+        EXPECT_EQ(token("intern", "_RG" + name, Operation::WRITE), may_join ? "write _RGshared" : kDenied);
+        const Namer namer = [&name](const std::string& usual) { return usual == "x" ? name : usual; };
+        for (const ControllerMethod& row : guarded_rows()) {
+            if (row.rule != Rule::kCreatesGroup && row.rule != Rule::kChangesGroup) continue;
+            // The first name of such a request is that of a bookmark, unless it has a reader.
+            records::BookmarkRequest of_reader;
+            if (row.request == "BookmarkRequest") of_reader.mutable_reader()->Clear();
+            const auto reply = send(row, request_for(row, namer) + of_reader.SerializeAsString(), basic("intern"));
+            const bool is_denied = !may_join || row.rule == Rule::kChangesGroup;
+            EXPECT_EQ(outcome(reply) == kDenied, is_denied) << row.name << " " << name;
+            EXPECT_EQ(reached_.contains(row.path()), !is_denied) << row.name << " " << name;
+        }
     }
-    for (const char* more : {"prn::/scope:s/reader-group:g,READ;", "prn::/scope:s/stream:x,READ_UPDATE;"}) {
-        set_user("intern", more + reads);
-        EXPECT_EQ(outcome(call("intern", "updateReaderGroup", group_config("g", "x"))), "ok") << more;
-    }
-    EXPECT_EQ(outcome(call("reader", "updateReaderGroup", group_config("g", "x"))), "ok");
+    set_user("intern", "prn::/scope:s/stream:x,READ_UPDATE;" + reads);
+    EXPECT_EQ(outcome(call("intern", "updateReaderGroup", group_config("shared", "x"))), "ok");
+    EXPECT_EQ(outcome(call("intern", "updateReaderGroup", group_config("g", "x"))), kDenied);
+    set_user("intern", "prn::/scope:s/reader-group:g,READ;" + reads);
+    EXPECT_EQ(outcome(call("intern", "updateReaderGroup", group_config("g", "x"))), "ok");
+    const std::string joined = signed_token("intern", "_RGg");
+    set_user("intern", reads);
+    EXPECT_FALSE(holds(joined));
     EXPECT_EQ(outcome(call("reader", "deleteReaderGroup", group_info("g"))), "ok");
+}
+
+TEST_F(Guarded, ATokenEndsWithWhatItRestsOnAndOutlastsOtherChanges) {
+    call("admin", "createStream", stream_config("x")).value();
+    const std::string groups = "prn::/scope:s/reader-group:*,READ;";
+    const std::string rules = groups + "prn::/scope:s/stream:x,READ;";
+    set_user("ann", rules);
+    call("ann", "createReaderGroup", group_config("g", "x")).value();
+    const std::string other = auth::PasswordHash::of("another", 1).to_string();
+    for (const std::string name : {"x", "_RGg"}) {
+        set_user("ann", rules);
+        const std::string issued = signed_token("ann", name);
+        const auto holds_with = [&](const std::string& line, const std::string& hash = "") {
+            set_user("ann", line, hash);
+            return holds(issued);
+        };
+        EXPECT_TRUE(holds_with(rules + "prn::/scope:t,READ")) << name;
+        EXPECT_TRUE(holds_with("prn::*,READ_UPDATE")) << name;
+        EXPECT_TRUE(holds_with(rules + "old-password=" + hash_, other)) << name;
+        EXPECT_FALSE(holds_with(rules, other)) << name;
+        EXPECT_FALSE(holds_with(groups)) << name;
+        EXPECT_FALSE(holds_with("prn::/scope:s/stream:x,NONE;" + rules)) << name;
+        EXPECT_FALSE(holds_with(rules + "login=certificate")) << name;
+
+        set_user("ann", rules + "old-password=" + hash_, other);
+        const std::string by_old_password = signed_token("ann", name);
+        set_user("ann", rules, other);
+        EXPECT_FALSE(holds(by_old_password)) << name;
+    }
+}
+
+TEST_F(Guarded, ATokenEndsWithItsStream) {
+    const auto create = [this] {
+        call("admin", "createStream", stream_config("x")).value();
+        const auto current =
+            call<pb::SegmentRanges>("admin", "getCurrentSegments", service::to_info({"s", "x"})).value();
+        return std::pair{tokens_.verify(current.delegationtoken()).value(),
+                         SegmentId{current.segmentranges(0).segmentid().segmentid()}};
+    };
+    const auto [old_token, old_id] = create();
+    for (const char* method : {"sealStream", "deleteStream"})
+        call("admin", method, service::to_info({"s", "x"})).value();
+    const auto [new_token, new_id] = create();
+    for (const Permission permission : {Permission::kAppend, Permission::kRead, Permission::kReadUpdate}) {
+        EXPECT_FALSE(old_token.predates(permission, segment_name({"s", "x"}, old_id)));
+        EXPECT_TRUE(old_token.predates(permission, segment_name({"s", "x"}, new_id)));
+        EXPECT_FALSE(new_token.predates(permission, segment_name({"s", "x"}, new_id)));
+        // A writer keeps its token through a scale.
+        const std::string successor = segment_name({"s", "x"}, SegmentId::of(new_id.number() + 1, StreamEpoch{1}));
+        EXPECT_EQ(new_token.predates(permission, successor + "#transaction.1"), permission != Permission::kAppend);
+    }
 }
 
 TEST_F(Guarded, AReaderNeitherHoldsBackNorReleasesEvents) {
@@ -474,21 +576,7 @@ TEST_F(Guarded, AReaderNeitherHoldsBackNorReleasesEvents) {
     ASSERT_EQ(outcome(call("admin", "createReaderGroup", group_config("g", "x", true))), "ok");
     EXPECT_EQ(outcome(call("reader", "updateReaderGroup", group_config("g", "x"))), kDenied);
     EXPECT_EQ(outcome(call("reader", "deleteReaderGroup", group_info("g"))), kDenied);
-    EXPECT_EQ(token("reader", "_RGg", Operation::READ_WRITE), "write _RGg");
-}
-
-class StrictGroups : public Guarded {
-protected:
-    StrictGroups() : Guarded{Permission::kReadUpdate} {}
-};
-
-TEST_F(StrictGroups, ReadOnlyLooksAtAGroup) {
-    EXPECT_EQ(outcome(call("reader", "createReaderGroup", group_config("g", "x"))), kDenied);
-    call("admin", "createReaderGroup", group_config("g", "x")).value();
-    EXPECT_EQ(outcome(call("reader", "getReaderGroupConfig", group_info("g"))), "ok");
     EXPECT_EQ(token("reader", "_RGg", Operation::READ_WRITE), "read _RGg");
-    set_user("reader", "prn::/scope:s/reader-group:g,READ_UPDATE;prn::/scope:s*,READ");
-    EXPECT_EQ(outcome(call("reader", "createReaderGroup", group_config("g", "x"))), "ok");
 }
 
 TEST_F(Guarded, ListsSkipPagesWithoutAReadableName) {

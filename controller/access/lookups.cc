@@ -28,12 +28,6 @@ Task<Result<void>> look_up(const Handlers& handlers, std::string path, const Mes
     co_return ok();
 }
 
-Task<Result<bool>> exists(const Handlers& handlers, std::string path, const Message& name) {
-    pb::ExistsResponse reply;
-    MR_CO_TRY_VOID(co_await look_up(handlers, std::move(path), name, reply));
-    co_return reply.exists();
-}
-
 auto& entries_of(pb::ScopesResponse& page) { return *page.mutable_scopes(); }
 auto& entries_of(pb::StreamsInScopeResponse& page) { return *page.mutable_streams(); }
 auto& entries_of(pb::KVTablesInScopeResponse& page) { return *page.mutable_kvtables(); }
@@ -196,6 +190,45 @@ Task<Result<void>> check_all_bookmarks(const Handlers& handlers, Caller& caller,
     co_return lacks_whole_scope(caller, scope);
 }
 
+struct OwnedGroup {
+    GroupStreams reads;
+    std::string owner;
+};
+
+Task<Result<std::optional<OwnedGroup>>> find_reader_group(const Handlers& handlers, stream::ReaderGroupName group) {
+    pb::ReaderGroupInfo request;
+    request.set_scope(group.scope);
+    request.set_readergroup(group.group);
+    request.set_owner("");  // asks for it
+    pb::ReaderGroupConfigResponse reply;
+    MR_CO_TRY_VOID(co_await look_up(handlers, proto::controller_method("getReaderGroupConfig"), request, reply));
+    if (reply.status() == pb::ReaderGroupConfigResponse::RG_NOT_FOUND) co_return std::nullopt;
+    if (reply.status() != pb::ReaderGroupConfigResponse::SUCCESS)
+        co_return Error{ErrorCode::kUnavailable, "cannot read the reader group " + group.to_string()};
+    MR_CO_TRY(GroupStreams reads, streams_of(reply.config()));
+    co_return std::optional{OwnedGroup{std::move(reads), reply.owner()}};
+}
+
+Task<Result<std::optional<OwnedGroup>>> find_bookmark(const Handlers& handlers, stream::ReaderGroupName bookmark) {
+    records::BookmarkRequest request;
+    request.set_scope(bookmark.scope);
+    request.set_name(bookmark.group);
+    records::Bookmark reply;
+    const Result<void> found = co_await look_up(handlers, std::string{proto::kDescribeBookmarkMethod}, request, reply);
+    if (!found && !found.error().is(ErrorCode::kNotFound)) co_return found.error();
+    if (!found) co_return std::nullopt;
+    co_return std::optional{OwnedGroup{streams_in(reply), reply.owner()}};
+}
+
+auth::GroupAccess group_access_of(const proto::ControllerMethod& row, const Subject& subject) {
+    using enum proto::Rule;
+    if (row.rule == kChangesGroup || (row.name == "deleteBookmark" && !subject.of_reader))
+        return auth::GroupAccess::kChange;
+    const bool writes_state = row.rule == kByOperation && subject.operation == pb::StreamInfo::WRITE;
+    return row.rule == kCreatesGroup || row.rule == kAsSubscriber || writes_state ? auth::GroupAccess::kJoin
+                                                                                  : auth::GroupAccess::kLook;
+}
+
 Task<Result<std::string>> no_such_list(std::string path) {
     co_return Error{ErrorCode::kInternal, "the reply of " + path + " cannot be filtered"};
 }
@@ -241,68 +274,50 @@ Task<Result<std::string>> list_readable(const Handlers& handlers, Caller& caller
     return no_such_list(row.path());
 }
 
-Task<Result<std::vector<auth::Grant>>> existing_grants(const Handlers& handlers, const proto::ControllerMethod& row,
-                                                       const Subject& subject, const Allowance& allowance) {
-    std::vector<auth::Grant> grants = allowance.grants;
-    // Every other handler fails if its object is missing, and a failure carries no token.
-    if (grants.empty() || (row.name != "getDelegationToken" && !allowance.borrowed_group)) co_return grants;
-
-    for (auth::Grant& grant : grants) {
-        // The Rust client and the schema registry create tables without the controller, so only the scope has a
-        // record.
-        if (is_of_table(grant.stream) || allowance.for_registry) continue;
-        const StreamName name{grant.scope, grant.stream};
-        const pb::StreamInfo info = service::to_info(name);
-        MR_CO_TRY(const bool found, co_await exists(handlers, proto::controller_method("checkStreamExists"), info));
-        if (found) co_return grants;  // a token has at most one stream, and the stream proves its scope
-        // A missing group has no streams that could show whether the caller may even read its state.
-        if (allowance.borrowed_group || subject.operation == pb::StreamInfo::WRITE) {
-            co_return Error{ErrorCode::kNotFound, "no stream '" + name.to_string() + "'"};
-        }
-        // The store tells a reader that its stream is gone. An error here would make the Rust client panic.
-        if (includes(grant.permission, Permission::kRead)) grant.permission = Permission::kRead;
+Task<Result<void>> fit_grants(const Handlers& handlers, const proto::ControllerMethod& row, const Subject& subject,
+                              Allowance& allowance) {
+    pb::ExistsResponse found;
+    // A token has at most one stream. The Rust client and the schema registry create tables without the controller, so
+    // only their scope has a record.
+    const auto grant = std::ranges::find_if_not(allowance.grants, is_of_table, &auth::Grant::stream);
+    const bool has_stream = grant != allowance.grants.end() && !allowance.for_registry;
+    if (has_stream) {
+        pb::StreamInfo info = service::to_info({grant->scope, grant->stream});
+        info.set_with_next_segment(true);
+        MR_CO_TRY_VOID(co_await look_up(handlers, proto::controller_method("checkStreamExists"), info, found));
+        if (found.has_next_segment()) allowance.next_segment = SegmentId{found.next_segment()};
     }
+    // Every other handler fails if its object is missing, and a failure carries no token.
+    if (found.exists() || allowance.grants.empty() || (row.name != "getDelegationToken" && !allowance.borrowed_group))
+        co_return ok();
+    // A missing group has no streams that could show whether the caller may even read its state.
+    if (has_stream && (allowance.borrowed_group || subject.operation == pb::StreamInfo::WRITE))
+        co_return Error{ErrorCode::kNotFound, "no stream '" + subject.described() + "'"};
+    // The store tells a reader that its stream is gone. An error here would make the Rust client panic.
+    if (has_stream && includes(grant->permission, Permission::kRead)) grant->permission = Permission::kRead;
     // Even a token to read would give an invented scope its own limits at the stores.
     pb::ScopeInfo scope;
     scope.set_scope(subject.scope);
-    MR_CO_TRY(const bool found, co_await exists(handlers, proto::controller_method("checkScopeExists"), scope));
-    if (!found) co_return Error{ErrorCode::kNotFound, "no scope '" + subject.scope + "'"};
-    co_return grants;
+    MR_CO_TRY_VOID(co_await look_up(handlers, proto::controller_method("checkScopeExists"), scope, found));
+    if (!found.exists()) co_return Error{ErrorCode::kNotFound, "no scope '" + subject.scope + "'"};
+    co_return ok();
 }
 
-Task<Result<void>> check_stored_group(const Handlers& handlers, Caller& caller, const proto::ControllerMethod& row,
-                                      stream::ReaderGroupName group) {
-    pb::ReaderGroupInfo request;
-    request.set_scope(group.scope);
-    request.set_readergroup(group.group);
-    request.set_owner("");  // asks for it
-    pb::ReaderGroupConfigResponse reply;
-    MR_CO_TRY_VOID(co_await look_up(handlers, proto::controller_method("getReaderGroupConfig"), request, reply));
-    if (reply.status() == pb::ReaderGroupConfigResponse::RG_NOT_FOUND) co_return ok();
-    if (reply.status() != pb::ReaderGroupConfigResponse::SUCCESS) {
-        co_return Error{ErrorCode::kUnavailable, "cannot read the reader group " + group.to_string()};
+Task<Result<void>> check_borrowed_group(const Handlers& handlers, Caller& caller, const proto::ControllerMethod& row,
+                                        const Subject& subject, Allowance& allowance) {
+    const stream::ReaderGroupName group = allowance.borrowed_group.value();
+    const auto find = row.request == "BookmarkRequest" && !subject.of_reader ? find_bookmark : find_reader_group;
+    MR_CO_TRY(const std::optional<OwnedGroup> stored, co_await find(handlers, group));
+    if (!stored) co_return ok();
+    MR_CO_TRY_VOID(co_await learn_spellings(handlers, caller, Object::of_streams(stored->reads.streams)));
+    MR_CO_TRY_VOID(caller.check_stored(row, group, stored->reads));
+    MR_CO_TRY_VOID(caller.check_owner(group_access_of(row, subject), group, stored->reads, stored->owner));
+    for (auth::Grant& grant : allowance.grants) {
+        if (grant.permission == Permission::kReadUpdate &&
+            !caller.check_owner(auth::GroupAccess::kJoin, group, stored->reads, stored->owner))
+            grant.permission = Permission::kRead;
     }
-    MR_CO_TRY(const GroupStreams stored, streams_of(reply.config()));
-    MR_CO_TRY_VOID(co_await learn_spellings(handlers, caller, Object::of_streams(stored.streams)));
-    MR_CO_TRY_VOID(caller.check_stored(row, group, stored));
-    const bool needs_owner = reply.has_owner() && row.rule == proto::Rule::kChangesGroup;
-    co_return needs_owner ? caller.check_owner(group, stored, reply.owner()) : ok();
-}
-
-Task<Result<void>> check_stored_bookmark(const Handlers& handlers, Caller& caller, const proto::ControllerMethod& row,
-                                         stream::ReaderGroupName bookmark) {
-    records::BookmarkRequest request;
-    request.set_scope(bookmark.scope);
-    request.set_name(bookmark.group);
-    records::Bookmark reply;
-    const Result<void> found = co_await look_up(handlers, std::string{proto::kDescribeBookmarkMethod}, request, reply);
-    if (!found) co_return found.error().is(ErrorCode::kNotFound) ? ok() : found;
-    const GroupStreams stored = streams_in(reply);
-    MR_CO_TRY_VOID(co_await learn_spellings(handlers, caller, Object::of_streams(stored.streams)));
-    MR_CO_TRY_VOID(caller.check_stored(row, bookmark, stored));
-    // A bookmark has one reader, so an open overrules its owner. The first reader takes one that has none.
-    const bool needs_owner = row.name == "deleteBookmark" || (row.name != "describeBookmark" && !reply.owner().empty());
-    co_return reply.has_owner() && needs_owner ? caller.check_owner(bookmark, stored, reply.owner()) : ok();
+    co_return ok();
 }
 
 // The list of streams includes the state streams of the reader groups.

@@ -22,19 +22,16 @@ Task<Result<bool>> learn_spellings(const Handlers& handlers, Caller& caller, std
 Task<Result<std::string>> list_readable(const Handlers& handlers, Caller& caller, const proto::ControllerMethod& row,
                                         std::string body);
 
-// Returns the grants that the stored objects justify. A token for a missing object would let its holder store data that
-// no call lists or deletes, and that the object's later owner inherits. So a grant for a missing stream allows only
-// reading. Errors: kNotFound if the scope is missing, or if the stream is missing and a token to read will not do.
-Task<Result<std::vector<auth::Grant>>> existing_grants(const Handlers& handlers, const proto::ControllerMethod& row,
-                                                       const Subject& subject, const Allowance& allowance);
+// Fits the grants to the stored objects. A token for a missing object would let its holder store data that no call
+// lists or deletes, and that the object's later owner inherits. So a grant for a missing stream allows only reading.
+// Errors: kNotFound if the scope is missing, or if the stream is missing and a token to read will not do.
+Task<Result<void>> fit_grants(const Handlers& handlers, const proto::ControllerMethod& row, const Subject& subject,
+                              Allowance& allowance);
 
-// Applies Caller::check_stored() to the group, if it exists, and check_owner() if the call changes it.
-Task<Result<void>> check_stored_group(const Handlers& handlers, Caller& caller, const proto::ControllerMethod& row,
-                                      stream::ReaderGroupName group);
-
-// The same for the streams in which the bookmark has positions.
-Task<Result<void>> check_stored_bookmark(const Handlers& handlers, Caller& caller, const proto::ControllerMethod& row,
-                                         stream::ReaderGroupName bookmark);
+// Applies Caller::check_stored() and check_owner() to the borrowed group or bookmark, if it exists. A caller who may
+// only look at the group keeps a grant to read its state. REQUIRES: the allowance has such a group.
+Task<Result<void>> check_borrowed_group(const Handlers& handlers, Caller& caller, const proto::ControllerMethod& row,
+                                        const Subject& subject, Allowance& allowance);
 
 // Checks that the caller has READ_UPDATE on every stream, reader group, bookmark and table of the scope.
 Task<Result<void>> check_whole_scope(const Handlers& handlers, Caller& caller, std::string scope);

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cctype>
 
 #include "common/auth/rules.h"
 #include "common/cluster/change.h"
@@ -107,6 +108,7 @@ Result<Subject> find_in(const pb::ReaderGroupInfo& group) {
 }
 Result<Subject> find_in(const pb::ReaderGroupConfiguration& config) {
     MR_TRY(Subject subject, named(config.scope(), "reader group", config.readergroupname()));
+    subject.wants_no_owner = config.has_owner() && config.owner().empty();
     MR_TRY(subject.group, streams_of(config));
     return subject;
 }
@@ -226,6 +228,25 @@ constexpr auto kRequestReaders = std::to_array<std::pair<std::string_view, Reque
 Result<Subject> subject_of(const proto::ControllerMethod& row, const std::string& body) {
     if (row.name == "findSchemas") return read_find_request(body);
     return std::ranges::find(kRequestReaders, row.name, [](const auto& one) { return one.first; })->second(body);
+}
+
+std::string purpose_of(const proto::ControllerMethod& row, const Subject& subject) {
+    if (row.rule == proto::Rule::kByOperation) {
+        if (const auto group = stream::group_of({subject.scope, subject.name}))
+            return "use reader group " + group->to_string();
+        const bool reads = subject.operation == pb::StreamInfo::READ;
+        return (reads                                        ? "read "
+                : subject.operation == pb::StreamInfo::WRITE ? "write to "
+                                                             : "open ") +
+               subject.described();
+    }
+    if (row.name == "change") return "change the cluster";
+    std::string words;
+    for (char before = ' '; const char c : row.name) {
+        if (std::isupper(c) != 0 && std::islower(before) != 0) words += ' ';
+        words += static_cast<char>(std::tolower(before = c));
+    }
+    return subject.described().empty() ? words : words + " " + subject.described();
 }
 
 Result<GroupStreams> streams_of(const pb::ReaderGroupConfiguration& config) {

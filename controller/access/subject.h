@@ -31,6 +31,7 @@ struct Subject {
     pb::StreamInfo::AccessOperation operation = pb::StreamInfo::UNSPECIFIED;
     bool one_fixed_segment = false;  // of a stream's configuration
     GroupStreams group;
+    bool wants_no_owner = false;      // for the group that the call creates
     std::vector<StreamName> written;  // the streams of the transactions of a bookmark
     bool of_reader = false;           // the bookmark belongs to a reader or a key range of the group `name`
     std::optional<stream::ReaderGroupName> subscriber;
@@ -38,10 +39,15 @@ struct Subject {
     std::vector<std::string> referenced;  // the streams of a schema's references; "" stands for the scope
     std::string change;                   // describes a change of the cluster
     bool routine = false;                 // not worth a log line
+
+    std::string described() const { return !change.empty() ? change : name.empty() ? scope : scope + "/" + name; }
 };
 
 // Parses `body` as the row's request. Errors: kInvalidArgument; kPermissionDenied if only a node may send this body.
 Result<Subject> subject_of(const proto::ControllerMethod& row, const std::string& body);
+
+// Completes the words "cannot ..." of a refusal.
+std::string purpose_of(const proto::ControllerMethod& row, const Subject& subject);
 
 // Errors: kInvalidArgument.
 Result<GroupStreams> streams_of(const pb::ReaderGroupConfiguration& config);

@@ -234,6 +234,10 @@ Task<Result<pb::ExistsResponse>> Service::check_stream_exists(pb::StreamInfo req
     const Result<StreamName> name = to_name(request);
     if (!name) co_return reply;
     Result<store::StoredStream> stream = co_await store_.load(*name);
+    if (stream && request.with_next_segment()) {
+        const StreamEpoch epoch{static_cast<std::int32_t>(stream->record.current().epoch())};
+        reply.set_next_segment(SegmentId::of(static_cast<std::int32_t>(stream->record.next_number()), epoch).value);
+    }
     // A watermark stream is created on demand, so it exists whenever its owner does.
     const std::optional<StreamName> marked = stream::marked_by(*name);
     if (!stream && stream.error().is(ErrorCode::kNotFound) && marked) stream = co_await store_.load(*marked);

@@ -57,7 +57,7 @@ enum class Resource : std::uint8_t {
     kScope,
     kStream,
     kKeyValueTable,
-    kReaderGroup,  // also needs kRead on the group's scope and on its streams
+    kReaderGroup,  // also needs kRead on the group's streams
 };
 // What a call needs besides its permission. docs/operate/permissions.md has the details.
 enum class Rule : std::uint8_t {
@@ -65,7 +65,7 @@ enum class Rule : std::uint8_t {
     kByOperation,    // kAppend if the request's accessOperation is WRITE, and kRead if it is READ
     kListsReadable,  // the reply lists only objects that the caller may read
     kCreatesStream,  // an internal stream needs permission on the object that it serves
-    kCreatesGroup,   // kReadUpdate on the streams of a subscriber
+    kCreatesGroup,   // joins the group, so needs its owner's rights; kReadUpdate on the streams of a subscriber
     kChangesGroup,   // the same, also for the streams that the group has now
     kAsSubscriber,   // permission to use the reader group that the request names
     kWholeScope,     // kReadUpdate on the scope and on everything in it

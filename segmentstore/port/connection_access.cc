@@ -4,8 +4,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/auth/rules.h"
+#include "common/auth/roles.h"
 #include "common/base/binary.h"
+#include "common/base/text.h"
 #include "common/telemetry/audit.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/port/access.h"
@@ -25,6 +26,19 @@ bool needs_token_for_everything(wire::FrameType type, std::string_view segment) 
     // No segment of the controller has a name without an epoch.
     const bool is_registrys = segment.substr(0, segment.find('/')) == auth::kRegistryScope && segment.ends_with("/0");
     return !is_registrys && !segment.ends_with("_kvtable/0.#epoch.0");
+}
+
+// Pravega's clients take whatever token they get, so their users learn of a missing permission only here.
+std::string grant_for_segment(std::string_view user, Permission needed, std::string_view segment) {
+    const std::string_view scope = take_until(segment, '/');
+    const std::string_view name = take_until(segment, '/');
+    constexpr std::string_view kTable = "_kvtable";
+    std::string resource = auth::stream_resource(scope, name);
+    if (name.ends_with(kTable))
+        resource = auth::table_resource(scope, name.substr(0, name.size() - kTable.size()));
+    else if (name.starts_with("_RG"))
+        resource = auth::reader_group_resource(scope, name.substr(3));
+    return auth::grant_command(user, needed, resource);
 }
 
 }  // namespace
@@ -91,18 +105,20 @@ void ConnectionAccess::end_large_merge() {
 
 Result<ConnectionAccess::Granted> ConnectionAccess::check(wire::FrameType type, std::string_view segment,
                                                           std::string_view token) {
-    MR_TRY(const std::shared_ptr<const Principal> principal, authenticate(token));
+    MR_TRY(std::shared_ptr<const Principal> principal, authenticate(token));
     const Clock& clock = shared_.runtime.clock;
     const WallTime now = clock.wall_now();
-    if (principal->expires() <= now) return expired(shared_.metrics);
+    if (principal->expires() <= now || principal->is_revoked()) return expired(shared_.metrics);
     const Permission needed = access_of(type).permission;
     if (!principal->may(needed, segment)) {
         const std::string verb = includes(Permission::kRead, needed) ? "reading " : "changing ";
-        return refuse(
-            Refusal::kDenied,
-            {ErrorCode::kPermissionDenied, "the delegation token does not allow " + verb + wire::quoted(segment)},
-            principal->user());
+        std::string why = "the delegation token does not allow " + verb + wire::quoted(segment);
+        if (segment.size() <= kMaxSegmentNameBytes &&
+            std::ranges::all_of(segment, [](char c) { return c > ' ' && c <= '~'; }))
+            why += "; its user may need `" + grant_for_segment(principal->user(), needed, segment) + "`";
+        return refuse(Refusal::kDenied, {ErrorCode::kPermissionDenied, std::move(why)}, principal->user());
     }
+    if (principal->predates(needed, segment)) return expired(shared_.metrics);
     // Only a token for everything covers the empty name.
     if (needs_token_for_everything(type, segment) && !principal->may(needed, "")) {
         return refuse(
@@ -113,7 +129,7 @@ Result<ConnectionAccess::Granted> ConnectionAccess::check(wire::FrameType type, 
     const MonotonicTime until = clock.now() + (std::min(principal->expires(), now + kPermitLifeMax) - now);
     const bool may_create = includes(needed, Permission::kAppend) || (type == wire::FrameType::kGetSegmentAttribute &&
                                                                       principal->may(Permission::kAppend, segment));
-    return Granted{until, principal->is_node(), may_create};
+    return Granted{until, std::move(principal), may_create};
 }
 
 Result<std::shared_ptr<const Principal>> ConnectionAccess::authenticate(std::string_view token) {
@@ -170,10 +186,11 @@ bool ConnectionAccess::may_receive_large(const transport::FrameView& head) {
     return false;
 }
 
-// Tokens expire in normal use, so this is not worth a log line.
+// Tokens expire in normal use, so this is not worth a log line. A revoked token gets the same answer, so that its
+// client asks the controller, which knows the reason.
 Error ConnectionAccess::expired(ServerMetrics& metrics) {
     metrics.refused(Refusal::kExpired).add();
-    return {ErrorCode::kTimedOut, "the delegation token has expired"};
+    return {ErrorCode::kTimedOut, "the delegation token has expired, or has ended with a change of its user or stream"};
 }
 
 wire::AuthTokenCheckFailed ConnectionAccess::refusal(wire::RequestId request, const Error& error) {

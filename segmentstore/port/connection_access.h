@@ -66,7 +66,7 @@ public:
 
     struct Granted {
         MonotonicTime until;
-        bool is_node = false;
+        std::shared_ptr<const Principal> holder;
         bool may_create = false;  // see Permit
     };
 

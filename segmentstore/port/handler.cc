@@ -215,6 +215,9 @@ void Handler::serve(M& message, const Request& request, const char* refusal) {
 void Handler::get_attribute(wire::GetSegmentAttribute message, const Permit& permit) {
     if (const auto lookup = RecordLookup::of(message.attribute_id)) return topics_.on(message, *lookup);
     if (message.attribute_id == wire::table_ticket_attribute()) return tables_.send_ticket(message);
+    if (const auto figure = figure_of_attribute(message.attribute_id);
+        figure && is_containers_total(*figure) && permit.holder && !permit.holder->may_see_totals())
+        return replies_.send(wire::SegmentAttribute{message.request_id, wire::kNoAttributeValue});
     const ContainerHandle& container = shared_.container_for(message.segment);
     if (shared_.deleted && !permit.is_users && message.attribute_id == wire::ticket_attribute())
         return replies_.send(wire::SegmentAttribute{message.request_id, shared_.deleted->ticket(container->epoch())});

@@ -50,7 +50,7 @@ public:
     // Holds nothing. Defined in session_infos.cc.
     void take(InfoRequest request);
     SegmentWriters& writers() { return writers_; }
-    void answer_expired_reads() override { reads_.answer_expired(shared_.runtime.clock.now()); }
+    void answer_expired_reads() override { reads_.answer_expired(); }
 
     bool has_room(RequestKind kind) const override {
         return replies_have_room() && !holds_too_many() && (kind != RequestKind::kRead || reads_.have_room());

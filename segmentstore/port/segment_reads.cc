@@ -104,10 +104,10 @@ void SegmentReads::Read::on_readable() {
     reads.answer_soon();
 }
 
-void SegmentReads::answer_expired(MonotonicTime now) {
+void SegmentReads::answer_expired() {
     for (auto next = waiting_.begin(); next != waiting_.end();) {
         Read& read = *next++;
-        if (!read.terms || now < read.terms->permit.until) continue;
+        if (!read.terms || !read.terms->permit.has_expired(shared_.runtime.clock)) continue;
         read.unlink();
         read.on_readable();
     }

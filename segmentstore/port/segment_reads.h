@@ -47,7 +47,7 @@ public:
             std::shared_ptr<const wire::RecordFilter> filter);
 
     // Gives an empty answer to each waiting read whose token has expired.
-    void answer_expired(MonotonicTime now);
+    void answer_expired();
 
     // Any thread.
     bool empty() const { return count_.load(std::memory_order_relaxed) == 0; }

@@ -40,11 +40,15 @@ private:
 
 void Session::admit_infos(const wire::GetStreamSegmentInfo& message, const StreamName& stream,
                           const std::vector<SegmentId>& segments) {
-    // A token covers all segments of a stream, or none.
-    if (!permit_early(message.kType, message.request_id, message.segment, message.delegation_token)) return;
+    const Result<Permit> permit = permit_for(message.kType, message.segment, message.delegation_token);
+    if (!permit) return refuse_request({message.request_id, message.segment}, permit.error());
     std::map<ContainerId, std::vector<SegmentId>> parts;
-    for (const SegmentId segment : segments)
-        parts[shared_.containers.container_of(segment_name(stream, segment))].push_back(segment);
+    for (const SegmentId segment : segments) {
+        const std::string name = segment_name(stream, segment);
+        if (!permit->holder || !permit->holder->predates(Permission::kRead, name))
+            parts[shared_.containers.container_of(name)].push_back(segment);
+    }
+    if (parts.empty()) return send_message(wire::SegmentInfos{message.request_id, {}});
     const auto reply = std::make_shared<wire::SegmentInfos>(wire::SegmentInfos{message.request_id, {}});
     const auto parts_left = std::make_shared<std::size_t>(parts.size());
     const auto add = [this, reply, parts_left](const std::vector<wire::SegmentInfo>& found) {

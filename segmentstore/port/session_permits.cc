@@ -49,9 +49,10 @@ Result<Permit> Session::permit_for(wire::FrameType type, const std::string& segm
     Permit permit;
     bool is_limited = shared_.pressure.tenants != nullptr;
     if (shared_.options.tokens != nullptr) {
-        MR_TRY(const ConnectionAccess::Granted granted, access_.check(checked_as, segment, token));
+        MR_TRY(ConnectionAccess::Granted granted, access_.check(checked_as, segment, token));
         permit.until = granted.until;
-        permit.is_users = !granted.is_node;
+        permit.is_users = !granted.holder->is_node();
+        permit.holder = std::move(granted.holder);
         permit.may_create = granted.may_create;
         is_limited = is_limited && permit.is_users;
     } else {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "segmentstore/port/signed_tokens.h"
 
+#include <atomic>
 #include <string>
 #include <unordered_map>
 #include <utility>
@@ -12,17 +13,41 @@ namespace {
 class TokenHolder final : public Principal {
 public:
     // A token from the future counts as expired.
-    TokenHolder(auth::VerifiedToken token, WallTime now)
-        : token_{std::move(token)}, expires_{token_.expired(now) ? WallTime{} : token_.expires} {}
+    TokenHolder(auth::VerifiedToken token, WallTime now, const auth::Authenticator* users)
+        : token_{std::move(token)},
+          expires_{token_.expired(now) ? WallTime{} : token_.expires},
+          users_{token_.basis ? users : nullptr} {}
 
     bool may(Permission permission, std::string_view segment) const override { return token_.may(permission, segment); }
     WallTime expires() const override { return expires_; }
     bool is_node() const override { return token_.node; }
     std::string_view user() const override { return token_.user; }
+    bool predates(Permission permission, std::string_view segment) const override {
+        return token_.predates(permission, segment);
+    }
+
+    bool is_revoked() const override {
+        if (users_ == nullptr) return false;
+        if (const std::uint64_t version = users_->version(); version != checked_version_) {
+            const auto user = users_->user_now(token_.user, token_.basis->proof);
+            if (!user || !token_.basis->holds_for(user->rules)) is_revoked_ = true;
+            checked_version_ = version;
+        }
+        return is_revoked_;
+    }
+
+    bool may_see_totals() const override {
+        if (users_ == nullptr) return token_.node;
+        const auto user = users_->user_now(token_.user, token_.basis->proof);
+        return user && includes(auth::permission_on(user->rules, auth::root_resource()), Permission::kRead);
+    }
 
 private:
     const auth::VerifiedToken token_;
     const WallTime expires_;
+    const auth::Authenticator* const users_;  // null if nothing can revoke the token
+    mutable std::atomic<std::uint64_t> checked_version_{UINT64_MAX};
+    mutable std::atomic<bool> is_revoked_{false};
 };
 
 class SignedTokens final : public TokenVerifier {
@@ -31,14 +56,17 @@ public:
     static constexpr std::chrono::seconds kRememberFor{2};
     static constexpr std::size_t kRememberedBytesMax = 4 << 20;
 
-    SignedTokens(const auth::TokenAuthority& authority, const Clock& clock) : authority_{authority}, clock_{clock} {}
+    SignedTokens(const auth::TokenAuthority& authority, const Clock& clock, const auth::Authenticator* users)
+        : authority_{authority}, clock_{clock}, users_{users} {}
 
     Result<std::shared_ptr<const Principal>> verify(std::string_view token) const override {
-        if (std::shared_ptr<const Principal> known = recall(token)) return known;
+        // This node may since have loaded the user for whom another node has issued the token.
+        if (std::shared_ptr<const Principal> known = recall(token); known && !known->is_revoked()) return known;
         MR_TRY(auth::VerifiedToken verified, authority_.verify(token));
-        std::shared_ptr<const Principal> holder = std::make_shared<TokenHolder>(std::move(verified), clock_.wall_now());
+        std::shared_ptr<const Principal> holder =
+            std::make_shared<TokenHolder>(std::move(verified), clock_.wall_now(), users_);
         const MutexLock lock{mutex_};
-        known_.emplace(token, holder);
+        known_.insert_or_assign(std::string{token}, holder);
         bytes_ += token.size();
         return holder;
     }
@@ -73,6 +101,7 @@ private:
 
     const auth::TokenAuthority& authority_;
     const Clock& clock_;
+    const auth::Authenticator* const users_;
     mutable Mutex mutex_;
     mutable std::unordered_map<std::string, std::shared_ptr<const Principal>, Hash, Equal> known_ MR_GUARDED_BY(mutex_);
     mutable std::size_t bytes_ MR_GUARDED_BY(mutex_) = 0;
@@ -81,8 +110,9 @@ private:
 
 }  // namespace
 
-std::shared_ptr<const TokenVerifier> signed_tokens(const auth::TokenAuthority& authority, const Clock& clock) {
-    return std::make_shared<SignedTokens>(authority, clock);
+std::shared_ptr<const TokenVerifier> signed_tokens(const auth::TokenAuthority& authority, const Clock& clock,
+                                                   const auth::Authenticator* users) {
+    return std::make_shared<SignedTokens>(authority, clock, users);
 }
 
 }  // namespace millrace::segmentstore

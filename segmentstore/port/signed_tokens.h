@@ -6,12 +6,14 @@
 
 #include <memory>
 
-#include "common/auth/tokens.h"
+#include "common/auth/authenticator.h"
 #include "segmentstore/store/principal.h"
 
 namespace millrace::segmentstore {
 
-// The verifier remembers valid tokens for a few seconds. `authority` and `clock` must outlive it.
-std::shared_ptr<const TokenVerifier> signed_tokens(const auth::TokenAuthority& authority, const Clock& clock);
+// The verifier remembers valid tokens for a few seconds. With `users`, a token ends when its basis no longer holds for
+// them. The arguments must outlive the verifier and its principals.
+std::shared_ptr<const TokenVerifier> signed_tokens(const auth::TokenAuthority& authority, const Clock& clock,
+                                                   const auth::Authenticator* users = nullptr);
 
 }  // namespace millrace::segmentstore

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Tests the data port with security on: every frame against every kind of bad token, expiry, and strangers.
+#include <set>
+
+#include "common/model/stored_attributes.h"
 #include "common/wire/segment_list.h"
 #include "segmentstore/port/access.h"
 #include "segmentstore/port/connection_access.h"
@@ -20,6 +23,14 @@ protected:
 
     std::string token_for_everything() {
         return authority_.issue("admin", {auth::Grant::everything(Permission::kReadUpdate)}).value();
+    }
+    void set_users(const std::string& text) { users_.set_users(auth::Users::parse(text).value()); }
+    // As a controller issues it to a user who may change the stream.
+    std::string token_of(const std::string& user, std::optional<SegmentId> next_segment = {}) {
+        const auth::Basis basis{.proof = {auth::LoginMethod::kCertificate},
+                                .needs = {{"prn::/scope:s/stream:t", {Permission::kReadUpdate}}},
+                                .next_segment = next_segment};
+        return authority_.issue(user, {{"s", "t", Permission::kReadUpdate}}, {}, basis).value();
     }
     std::uint64_t operations() {
         std::uint64_t sum = 0;
@@ -69,10 +80,11 @@ TEST_P(TokensTest, EveryFrameIsRefusedWithEveryBadToken) {
     ASSERT_TRUE(forger.load_keys(std::string(64, 'x')).ok());
     const std::string reads = token("s", "t", Permission::kRead);
     const std::string appends = token("s", "t", Permission::kAppend);
-    const std::vector<std::string> bad_tokens{
+    set_users("ann::prn::*,READ_UPDATE\nbob::prn::*,READ");
+    const std::set<std::string> ended{expired, token_of("gone"), token_of("bob"), token_of("ann", SegmentId{0})};
+    std::vector<std::string> bad_tokens{
         "",
         "not a token",
-        expired,
         forger.issue("ann", {{"s", "t", Permission::kReadUpdate}}).value(),
         token("other", "t"),
         token("s", "tt"),
@@ -81,6 +93,7 @@ TEST_P(TokensTest, EveryFrameIsRefusedWithEveryBadToken) {
         reads,
         appends,
     };
+    bad_tokens.insert(bad_tokens.end(), ended.begin(), ended.end());
     const std::uint64_t before = operations();
     std::size_t tested = 0;
     for (const FrameRow& row : kFrameRows) {
@@ -103,7 +116,7 @@ TEST_P(TokensTest, EveryFrameIsRefusedWithEveryBadToken) {
                 peer.client->connection->send(row.make(segment, transaction_, bad));
                 const auto refusal = next<wire::AuthTokenCheckFailed>(peer);
                 EXPECT_EQ(refusal.request_id, 42);
-                EXPECT_EQ(refusal.error_code, bad == expired ? 1 : 0);
+                EXPECT_EQ(refusal.error_code, ended.contains(bad) ? 1 : 0);
                 if (!bad.empty()) EXPECT_THAT(refusal.server_stack_trace, Not(HasSubstr(bad)));
             }
         }
@@ -212,6 +225,51 @@ TEST_P(TokensTest, TheLongestListOfSegmentsNeedsOnlyTheTokenOfItsStream) {
     const std::vector<wire::SegmentInfo> found = next<wire::SegmentInfos>(peer).segments;
     EXPECT_EQ(found.size(), 4096U);
     EXPECT_EQ(std::ranges::count_if(found, &wire::SegmentInfo::exists), 1);
+}
+
+TEST_P(TokensTest, AWithdrawalStopsOpenWritersAndWaitingReadsAtOnce) {
+    start_secure();
+    create(stream_);
+    const std::string others = "bob::prn::*,READ_UPDATE\n";
+    std::int64_t events = 0;
+    Peer& bob = connect();
+    set_users(others);
+    call<wire::AppendSetup>(bob, wire::SetupAppend{1, test_writer(1), stream_, token_of("bob")});
+    for (const std::string line : {"", "ann::prn::/scope:s/*,READ", "ann::prn::*,READ_UPDATE;login=password"}) {
+        Peer& ann = connect();
+        const wire::SetupAppend set_up{1, test_writer(2), stream_, token_of("ann")};
+        // The controller may know a user before this store does.
+        EXPECT_EQ(call<wire::AuthTokenCheckFailed>(ann, set_up).error_code, 1);
+        set_users(others + "ann::prn::/scope:s/*,READ_UPDATE");
+        call<wire::AppendSetup>(ann, set_up);
+        const wire::ReadSegment read{stream_, events, 100, set_up.delegation_token, 5};
+        ann.send(read);
+        world_.run_for(1s);
+
+        set_users(others + line);
+        call<wire::DataAppended>(bob, block(test_writer(1), ++events, 1, "b"));
+        EXPECT_TRUE(next<wire::SegmentRead>(ann).data.empty());
+        EXPECT_EQ(call<wire::AuthTokenCheckFailed>(ann, read).error_code, 1);
+        EXPECT_EQ(call<wire::AuthTokenCheckFailed>(ann, block(test_writer(2), 1, 1, "a")).error_code, 1);
+        EXPECT_EQ(length_of(stream_), events);
+        world_.run_for(1s);
+    }
+}
+
+TEST_P(TokensTest, OnlyAReaderOfTheRootSeesTheTotalsOfAContainer) {
+    start_secure();
+    create(stream_);
+    set_users("ann::prn::/scope:s/*,READ_UPDATE\nbob::prn::*,READ_UPDATE");
+    Peer& peer = connect();
+    for (const StoredFigure figure : {StoredFigure::kLiveBytes, StoredFigure::kDeadBytes, StoredFigure::kStoredBytes}) {
+        const auto value_for = [&](const std::string& user) {
+            return call<wire::SegmentAttribute>(
+                       peer, wire::GetSegmentAttribute{1, stream_, stored_attribute(figure), token_of(user)})
+                .value;
+        };
+        EXPECT_EQ(value_for("ann"), wire::kNoAttributeValue);
+        EXPECT_GE(value_for("bob"), 0);
+    }
 }
 
 TEST_P(TokensTest, ARemovedKeyEndsItsTokens) {

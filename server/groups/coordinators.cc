@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/auth/roles.h"
 #include "common/base/utf8.h"
 #include "proto/controller/controller.pb.h"
 #include "proto/controller/methods.h"
@@ -71,13 +72,14 @@ std::string owner_name(const Caller& caller) {
     return caller.identity && caller.identity->user ? caller.identity->user->name : "";
 }
 
-bool may_manage(const Caller& caller, const groups::GroupKey& key, const std::string& owner,
-                const std::vector<std::string>& topics) {
+std::string why_not_owner(const Caller& caller, auth::GroupAccess access, const groups::GroupKey& key,
+                          const std::string& owner, const std::vector<std::string>& topics) {
+    if (!caller.identity || caller.name() == owner) return "";
     const auto may_delete = [&](const std::string& topic) {
         return caller.may(Permission::kReadUpdate, auth::stream_resource(key.scope, topic));
     };
-    return !caller.identity || caller.identity->owns_group(group_resource(key.scope, key.id), owner) ||
-           (!topics.empty() && std::ranges::all_of(topics, may_delete));
+    return caller.identity->why_not_owner(access, group_resource(key.scope, key.id), owner,
+                                          !topics.empty() && std::ranges::all_of(topics, may_delete));
 }
 
 std::string id_resource(const std::string& scope, const std::string& id) {
@@ -98,8 +100,8 @@ bool may_see_id(const Caller& caller, const std::string& scope, const std::strin
 
 // The message must not name the topics.
 std::string why_not_shared(const Caller& caller, const groups::GroupKey& key) {
-    return "user '" + std::string{caller.name()} + "' needs READ on every topic of the group, or READ_UPDATE on " +
-           group_resource(key.scope, key.id);
+    return "user '" + std::string{caller.name()} + "' needs READ on every topic of the group, or `" +
+           auth::grant_command(caller.name(), Permission::kReadUpdate, group_resource(key.scope, key.id)) + "`";
 }
 
 Task<Failure> settle_group(Subrequest& subrequest, ContainerHandle container, container::Dependency on) {

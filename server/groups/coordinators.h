@@ -33,9 +33,9 @@ bool may_share(const Caller& caller, const groups::GroupKey& key, const groups::
 std::string why_not_shared(const Caller& caller, const groups::GroupKey& key);
 // The name under which the caller owns groups. Empty without security.
 std::string owner_name(const Caller& caller);
-// Whether the caller may reset, configure and delete a group that has this owner and these topics.
-bool may_manage(const Caller& caller, const groups::GroupKey& key, const std::string& owner,
-                const std::vector<std::string>& topics);
+// See auth::Identity::why_not_owner(). Only a change needs the group's `topics`.
+std::string why_not_owner(const Caller& caller, auth::GroupAccess access, const groups::GroupKey& key,
+                          const std::string& owner, const std::vector<std::string>& topics = {});
 std::string id_resource(const std::string& scope, const std::string& id);
 // Whether the caller's rules speak of this transactional id, and so decide alone.
 bool only_rules_count(const Caller& caller, const std::string& scope, const std::string& id);

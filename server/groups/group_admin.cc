@@ -34,19 +34,21 @@ bool may_see(const Caller& caller, const records::KafkaGroup& group) {
             }));
 }
 
-// `user` is the caller's owner_name(), and `group` is empty if it does not exist.
-Result<void> check_owner(const Caller& caller, const std::string& user, const records::KafkaGroupsRequest& request,
+// `group` is empty if it does not exist.
+Result<void> check_owner(const Caller& caller, const records::KafkaGroupsRequest& request,
                          const records::KafkaGroup& group) {
     std::vector<std::string> topics;
     for (const auto& topic : group.topics()) topics.push_back(topic.name());
     // A worker may create its queue at each start, and expects to hear that it exists.
     const bool is_taken = request.action() == records::KafkaGroupsRequest::CREATE_SHARE &&
                           (group.nonce() != 0 || group.member_count() > 0 || !topics.empty());
-    if (user.empty() || group.scope().empty() || is_taken ||
-        may_manage(caller, {group.scope(), group.id()}, group.owner(), topics))
-        return ok();
-    const std::string resource = group_resource(group.scope(), group.id());
-    return refuse_group_call(caller, resource, caller.identity->why_not_owner(resource));
+    if (group.scope().empty() || is_taken) return ok();
+    // A mirror commits for the consumers of its source.
+    const auto access =
+        request.action() == records::KafkaGroupsRequest::COPY ? auth::GroupAccess::kJoin : auth::GroupAccess::kChange;
+    std::string why = why_not_owner(caller, access, {group.scope(), group.id()}, group.owner(), topics);
+    if (why.empty()) return ok();
+    return refuse_group_call(caller, group_resource(group.scope(), group.id()), std::move(why));
 }
 
 // The group's total lag stays, unless it counts a topic without offsets: a member needs no permission to name one.
@@ -131,9 +133,7 @@ Error refuse_group_call(const Caller& caller, const std::string& resource, std::
 
 Result<void> need_for_group_call(const Caller& caller, Permission permission, const std::string& resource) {
     if (caller.may(permission, resource)) return ok();
-    return refuse_group_call(caller, resource,
-                             "user '" + std::string{caller.name()} + "' needs " +
-                                 std::string{auth::permission_name(permission)} + " on " + resource);
+    return refuse_group_call(caller, resource, caller.identity->why_not(permission, resource));
 }
 
 Task<Result<std::string>> GroupAdmin::handle(rpc::Request call) {
@@ -159,6 +159,13 @@ Task<Result<std::string>> GroupAdmin::handle(rpc::Request call) {
     // Clients take that code for a server that runs no groups.
     if (!answer && answer.error().is(ErrorCode::kUnsupported))
         co_return Error{ErrorCode::kFailedPrecondition, answer.error().detail()};
+    if (!answer && answer.error().is(ErrorCode::kPermissionDenied)) {
+        std::string verb = lower_case(Request::Action_Name(request.action()));
+        std::ranges::replace(verb, '_', ' ');
+        co_return std::move(answer).error().while_doing("cannot " +
+                                                        (action.ticket || verb == "describe" ? verb : "change") + " " +
+                                                        request.scope() + "/" + printable_id(request.group()));
+    }
     MR_CO_TRY(records::KafkaGroups reply, std::move(answer));
     hide_unreadable_topics(caller, reply);
     if (server::is_paged(request)) server::keep_page(reply, request);
@@ -284,8 +291,7 @@ GroupAdmin::Answer GroupAdmin::abort_transaction(const Caller& caller, Request r
         caller.identity && caller.identity->user &&
         auth::has_rules_for_id(caller.identity->user->rules, request.scope(), escaped_group_id(request.group()));
     if ((is_ruled || !caller.may(Permission::kReadUpdate, scope)) && !caller.may(Permission::kReadUpdate, id)) {
-        const std::string why =
-            "user '" + entry.user + "' needs READ_UPDATE on " + (is_ruled ? "" : scope + " or on ") + id;
+        const std::string why = caller.identity->why_not(Permission::kReadUpdate, id);
         if (!caller.is_dry_run) audit::refused(entry, why);
         co_return Error{ErrorCode::kPermissionDenied, why};
     }
@@ -297,7 +303,7 @@ GroupAdmin::Answer GroupAdmin::abort_transaction(const Caller& caller, Request r
 GroupAdmin::Answer GroupAdmin::issue_ticket(const Caller& caller, Request request) {
     if (request.action() == Request::TICKET) {
         const std::string resource = group_resource(request.scope(), request.group());
-        MR_CO_TRY_VOID(need_for_group_call(caller, shared_.options.to_use_groups, resource));
+        MR_CO_TRY_VOID(need_for_group_call(caller, Permission::kRead, resource));
     }
     co_return co_await ask_for_ticket(std::move(request));
 }
@@ -368,8 +374,7 @@ Task<Result<void>> GroupAdmin::locate(Request& request, const Request& asked) {
 
 GroupAdmin::Answer GroupAdmin::serve_group(const Caller& caller, Request request) {
     const bool only_shows = request.action() == Request::DESCRIBE || request.action() == Request::TERMS;
-    MR_CO_TRY_VOID(need_for_group_call(caller, only_shows ? Permission::kRead : shared_.options.to_use_groups,
-                                       group_resource(request.scope(), request.group())));
+    MR_CO_TRY_VOID(need_for_group_call(caller, Permission::kRead, group_resource(request.scope(), request.group())));
     switch (request.action()) {
         case Request::COPY:
             co_return co_await copy(caller, std::move(request));
@@ -417,8 +422,10 @@ GroupAdmin::Answer GroupAdmin::copy(const Caller& caller, Request request) {
         MR_CO_TRY_VOID(
             need_for_group_call(caller, Permission::kReadUpdate, auth::stream_resource(request.scope(), topic.name())));
     }
-    if (!caller.may(Permission::kReadUpdate, group_resource(request.scope(), request.group())))
-        MR_CO_TRY_VOID(co_await look_up(caller, request, Request::DESCRIBE, true));
+    if (!caller.may(Permission::kReadUpdate, group_resource(request.scope(), request.group()))) {
+        MR_CO_TRY(const records::KafkaGroups found, co_await look_up(caller, request, Request::DESCRIBE, true));
+        MR_CO_TRY_VOID(check_owner(caller, request, group_in(found)));
+    }
     co_return co_await copy_offsets(std::move(request));
 }
 
@@ -478,7 +485,7 @@ GroupAdmin::Answer GroupAdmin::retry(const Caller& caller, Request request) {
     request.clear_topics();
     MR_CO_TRY(const records::KafkaGroups found, co_await look_up(caller, request, Request::DESCRIBE, false));
     const records::KafkaGroup& group = group_in(found);
-    MR_CO_TRY_VOID(check_owner(caller, owner_name(caller), request, group));
+    MR_CO_TRY_VOID(check_owner(caller, request, group));
     if (group.nonce() == 0) co_return Error{ErrorCode::kFailedPrecondition, "only a share group has dead records"};
     if (request.dry_run()) co_return records::KafkaGroups{};
     co_return co_await audit::change(entry_for(caller, request, ""),
@@ -495,12 +502,14 @@ GroupAdmin::Answer GroupAdmin::change(const Caller& caller, Request request, con
                                       std::string detail, std::set<std::string> ended) {
     const Request::Action action = request.action();
     const bool changes = action != Request::CONFIGURE || (!request.only_checks() && !request.settings().empty());
-    if (changes) MR_CO_TRY_VOID(check_owner(caller, owner_name(caller), request, group));
+    if (changes) MR_CO_TRY_VOID(check_owner(caller, request, group));
     // The coordinator refuses a group with members, whose work must not pause for that.
     const bool may_end = action == Request::REMOVE_TOPICS || group.member_count() == 0;
     const bool suspends = !ended.empty() && may_end && group.nonce() != 0 && !request.force();
-    // A group that an operator prepares has no owner, so that its first consumer may commit without being a member.
-    request.set_owner(may_manage(caller, {request.scope(), request.group()}, "", {}) ? "" : owner_name(caller));
+    // Offsets and settings that an operator prepares are for the group's first consumer, which then becomes the owner.
+    const bool is_operator =
+        why_not_owner(caller, auth::GroupAccess::kChange, {request.scope(), request.group()}, "").empty();
+    request.set_owner(is_operator && action != Request::CREATE_SHARE ? "" : owner_name(caller));
     if (request.dry_run()) {
         if (suspends) MR_CO_TRY_VOID(co_await check_unlocked(group, std::move(ended)));
         co_return co_await ask_owner(std::move(request));

@@ -187,7 +187,7 @@ TEST_P(KafkaAccess, ChecksALoginAgain) {
     const MonotonicTime removed = world_.now();
     ann.send(fetch_request("a_b", 0, 1, 60'000));
     EXPECT_TRUE(ends(ann) || ends(ann));  // the waiting Fetch may get an empty reply first
-    EXPECT_LT(world_.now() - removed, 3s);
+    EXPECT_LT(world_.now() - removed, 900ms) << "a changed file takes the rest of two seconds";
 }
 
 TEST_P(KafkaAccess, AWithdrawnPermissionEndsOnlyItsUsersConnections) {

@@ -111,6 +111,7 @@ TEST_P(KafkaCallers, GetExactlyWhatTheirRulesAllow) {
     expect<AlterReplicaLogDirsResponse>(readers, AlterReplicaLogDirsRequest{{{"/kafka", {{t, {0}}}}}});
 
     expect<FindCoordinatorResponse>(readers, FindCoordinatorRequest{g, KeyType::kGroup, {g}});
+    // The reader comes first, and so owns the group.
     expect<OffsetCommitResponse>(readers, OffsetCommitRequest{.group_id = g, .topics = {{t, {{0, 1}}}}});
     const std::vector<OffsetFetchRequest::Topic> partitions{{t, {0}}};
     expect<OffsetFetchResponse>(readers,
@@ -172,6 +173,13 @@ TEST_P(KafkaCallers, GetExactlyWhatTheirRulesAllow) {
     expect<DeleteRecordsResponse>("team", DeleteRecordsRequest{{{t, {{0, 1}}}}});
     expect<DeleteTopicsResponse>("team", DeleteTopicsRequest{{t}, 0, {{t}}});
     EXPECT_THAT(untested_, ::testing::ElementsAre("ApiVersions", "SaslAuthenticate", "SaslHandshake"));
+
+    // Every call needs a connection.
+    set_users({"other:prn::*,READ"});
+    const MonotonicTime removed = world_.now();
+    for (const auto& [name, client] : callers_) EXPECT_TRUE(ends(*client)) << name;
+    EXPECT_LT(world_.now() - removed, 1s);
+    EXPECT_EQ(log_in(connect(), "team"), Code::kSaslAuthenticationFailed);
 }
 
 TEST_P(KafkaCallers, LearnThatAServerWithoutSecurityHasNoRulesAndNoScram) {

@@ -76,14 +76,11 @@ Code Exchange::note(const Failure& failure) const {
 
 Failure Exchange::need(Permission permission, const std::string& resource, Code code) const {
     if (caller_->may(permission, resource)) return {};
-    const std::string user{caller_->name()};
-    std::string why = "user '" + user + "' needs " + std::string{auth::permission_name(permission)} + " on " + resource;
-    audit::refused({.user = user,
-                    .peer = caller_->credentials.peer,
-                    .action = std::string{to_string(header_.call)},
-                    .object = caller_->audited_object(resource)},
+    const std::string call{to_string(header_.call)};
+    const std::string why = caller_->identity->why_not(permission, resource);
+    audit::refused({std::string{caller_->name()}, caller_->credentials.peer, call, caller_->audited_object(resource)},
                    why);
-    return {code, std::move(why)};
+    return {code, call + " is refused: " + why};
 }
 
 FoundTopic Exchange::missing_topic(Failure failure) const {
@@ -99,6 +96,8 @@ Task<FoundTopic> Exchange::find_topic(std::string name, Permission permission) c
             co_return missing_topic(std::move(denied));
     }
     Result<TopicHandle> found = co_await shared().topics.find(caller_->scope, std::move(name));
+    if (found && (header_.call == Call::kProduce || header_.call == Call::kFetch))
+        login().note_opened(**found, permission);
     if (found) co_return FoundTopic{std::move(found).value()};
     const Error& error = found.error();
     const bool is_final = error.is(ErrorCode::kNotFound) || error.is(ErrorCode::kInUse);

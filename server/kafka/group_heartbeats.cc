@@ -17,7 +17,7 @@ Failure check_beat(const Exchange& exchange, GroupType type, const groups::Beat&
     const auto invalid = [](const char* why) { return Failure{Code::kInvalidRequest, why}; };
     if (beat.group_id.empty() || beat.member_id.empty() || beat.instance_id == "")
         return invalid("the ids of the group, the member and the instance cannot be empty");
-    if (Failure refused = check_group(exchange, beat.group_id, false)) return refused;
+    if (Failure refused = check_group(exchange, beat.group_id)) return refused;
     if (beat.member_epoch < (type == GroupType::kShare ? kLeaveEpoch : kAwayEpoch))
         return invalid("the member's epoch is invalid");
     if (beat.member_epoch < 0) return {};
@@ -91,10 +91,10 @@ Task<std::vector<GroupView>> describe_assigned_groups(Exchange& exchange, GroupT
                 if ((unreserved += bytes) <= kFreeBytes) view = group.server_assignment().describe();
             }
         };
-        Failure failure = co_await run_on_group(exchange, id, {.only_reads = true}, look);
+        Failure failure = co_await run_on_group(exchange, id, {.access = auth::GroupAccess::kLook}, look);
         if (unreserved > kFreeBytes) {
             if (!co_await exchange.reserve(std::exchange(unreserved, 0))) break;
-            failure = co_await run_on_group(exchange, id, {.only_reads = true}, look);
+            failure = co_await run_on_group(exchange, id, {.access = auth::GroupAccess::kLook}, look);
         }
         if (failure)
             view = {exchange.note(failure), failure.message};

@@ -46,7 +46,7 @@ auto filter_of(const std::vector<std::string>& words) {
 
 FindCoordinatorResponse::Coordinator locate_coordinator(Exchange& exchange, const ClusterMap& cluster, KeyType type,
                                                         const std::string& key) {
-    Failure failure = type == KeyType::kGroup         ? check_group(exchange, key, true)
+    Failure failure = type == KeyType::kGroup         ? check_group(exchange, key)
                       : type == KeyType::kTransaction ? check_transactional_id(exchange, key)
                                                       : Failure{Code::kInvalidRequest, "the key's type is unknown"};
     if (!failure) {
@@ -64,7 +64,7 @@ FindCoordinatorResponse::Coordinator locate_coordinator(Exchange& exchange, cons
 
 std::int32_t group_operations(const Exchange& exchange, const std::string& id) {
     const Caller& caller = exchange.caller();
-    const bool may_use = caller.may(exchange.shared().options.to_use_groups, group_resource(caller.scope, id));
+    const bool may_use = caller.may(Permission::kRead, group_resource(caller.scope, id));
     return kGroupDescribeOperation | (may_use ? kGroupUseOperations : 0);
 }
 
@@ -106,7 +106,7 @@ Task<JoinGroupResponse> serve(Exchange& exchange, JoinGroupRequest request) {
     };
     std::optional<groups::Reply> reply;
     Failure failure = check_membership_id(id);
-    if (!failure) failure = check_group(exchange, id, false);
+    if (!failure) failure = check_group(exchange, id);
     if (!failure && member.empty()) failure = co_await check_scope_of_group(exchange);
     if (!failure) failure = co_await run_as_member(exchange, id, use, join, &reply);
     if (failure) co_return JoinGroupResponse{.error_code = exchange.note(failure), .member_id = member};
@@ -186,7 +186,7 @@ Task<DescribeGroupsResponse> serve(Exchange& exchange, DescribeGroupsRequest req
             answer = group.describe();
             if (!group.exists()) answer.group_state = "Dead";
         };
-        const Failure failure = co_await run_on_group(exchange, ids[index], {.only_reads = true}, look);
+        const Failure failure = co_await run_on_group(exchange, ids[index], {.access = auth::GroupAccess::kLook}, look);
         if (failure) {
             answer = {.error_code = exchange.note(failure)};
             if (!failure.message.empty()) answer.error_message = failure.message;

@@ -71,7 +71,7 @@ OffsetFetchResponse::Partition unstable_offset(std::int32_t index) {
 // `size_of` gives the bytes that `copy` takes from the group. A large copy waits for its memory, and then asks again.
 Task<Failure> copy_offsets_out(Exchange& exchange, const std::string& id,
                                std::function<std::size_t(const groups::Group&)> size_of, GroupStep copy) {
-    constexpr GroupUse kUse{.only_reads = true, .checks_topics = false};
+    constexpr GroupUse kUse{.access = auth::GroupAccess::kLook, .checks_topics = false};
     std::size_t bytes = 0;
     const auto copy_if_small = [&](groups::Group& group, const groups::Context& context, groups::Ticket ticket) {
         bytes = 2 * size_of(group);  // the encoded reply has them again
@@ -166,7 +166,7 @@ Task<OffsetFetchResponse> fetch_group_offsets(Exchange& exchange, OffsetFetchReq
             }
         }
     }
-    Failure failure = check_group(exchange, request.group_id, true);
+    Failure failure = check_group(exchange, request.group_id);
     if (!failure)
         failure = co_await (request.topics ? fetch_listed_offsets : fetch_all_offsets)(exchange, request, response);
     if (!failure) co_return response;
@@ -202,12 +202,11 @@ Task<std::vector<TopicOutcomes>> commit_offsets(Exchange& exchange, const Reques
     std::size_t name_bytes = 0;  // each edit repeats its topic's name
     for (const auto& topic : request.topics) name_bytes += topic.partitions.size() * topic.name.size();
     if (!co_await exchange.reserve(name_bytes)) co_return std::vector<TopicOutcomes>{};
-    if (!failure) failure = check_group(exchange, request.group_id, false);
+    if (!failure) failure = check_group(exchange, request.group_id);
     // The topic may just have been made again. A member has fetched its offsets first, which has the same effect.
     if (!failure && generation < 0) co_await exchange.shared().topics.refresh();
     std::vector<groups::OffsetEdit> edits = co_await edits_of(exchange, request, failure);
-    // Kafka's tools reset a group with a commit from outside it, and consumers that assign partitions commit so too.
-    GroupUse use{.kind = RequestKind::kAdds, .needs_owner = generation < 0 ? NeedsOwner::kIfOwned : NeedsOwner::kNever};
+    GroupUse use{.kind = RequestKind::kAdds};
     const std::string user = owner_name(exchange.caller());
     for (const groups::OffsetEdit& edit : edits) use.bytes += weight_of(edit.value);
     Code code = Code::kNone;
@@ -283,7 +282,7 @@ Task<OffsetDeleteResponse> serve(Exchange& exchange, OffsetDeleteRequest request
     for (const auto& topic : request.topics)
         bytes += topic.partitions.size() * (2 * sizeof(groups::OffsetEdit) + topic.name.size());
     if (!co_await exchange.reserve(bytes)) co_return OffsetDeleteResponse{};
-    Failure failure = check_group(exchange, request.group_id, false);
+    Failure failure = check_group(exchange, request.group_id);
     if (!failure) co_await exchange.shared().topics.refresh();
     std::vector<groups::OffsetEdit> edits = co_await edits_of(exchange, request, failure);
     const auto remove = [&](groups::Group& group) { return group.remove_offsets(edits); };

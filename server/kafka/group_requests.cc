@@ -16,32 +16,39 @@ constexpr int kStepAttemptsMax = 4;
 // A member's topics follow a change of its permissions within this time.
 constexpr std::chrono::seconds kPermissionsLife{10};
 
-// Says why the caller may not use the group in this way, or nothing. `user` is its owner_name().
-std::string refusal_of(const Caller& caller, const std::string& user, const GroupUse& use, const groups::GroupKey& key,
+// Says why the caller may not use the group in this way, or nothing.
+std::string refusal_of(const Caller& caller, const GroupUse& use, const groups::GroupKey& key,
                        const groups::Group& group) {
     if (use.checks_topics && !may_share(caller, key, group)) return why_not_shared(caller, key);
-    if (user.empty() || !group.exists() || use.needs_owner == NeedsOwner::kNever ||
-        (use.needs_owner == NeedsOwner::kIfOwned && group.owner().empty()))
-        return {};
+    if (!group.exists()) return {};
     std::vector<std::string> topics;
-    for (const auto& [id, topic] : group.offsets()) topics.push_back(topic.name);
-    for (const auto& [id, topic] : group.starts()) topics.push_back(topic.name);
-    if (may_manage(caller, key, group.owner(), topics)) return {};
-    return caller.identity->why_not_owner(group_resource(key.scope, key.id));
+    if (use.access == auth::GroupAccess::kChange) {
+        for (const auto& [id, topic] : group.offsets()) topics.push_back(topic.name);
+        for (const auto& [id, topic] : group.starts()) topics.push_back(topic.name);
+    }
+    return why_not_owner(caller, use.access, key, group.owner(), topics);
 }
 
 }  // namespace
 
-Failure check_group(const Exchange& exchange, const std::string& id, bool only_reads) {
+Failure check_group(const Exchange& exchange, const std::string& id) {
     if (id.size() > groups::kGroupIdBytesMax) return {Code::kInvalidGroupId, "a group's id has at most 1,024 bytes"};
     if (!exchange.caller().identity) return {};
-    return exchange.need(only_reads ? Permission::kRead : exchange.shared().options.to_use_groups,
-                         group_resource(exchange.caller().scope, id), Code::kGroupAuthorizationFailed);
+    return exchange.need(Permission::kRead, group_resource(exchange.caller().scope, id),
+                         Code::kGroupAuthorizationFailed);
+}
+
+Failure refuse_group(const Exchange& exchange, const std::string& id, std::string why) {
+    const Caller& caller = exchange.caller();
+    const std::string call{to_string(exchange.header().call)};
+    audit::refused(
+        {std::string{caller.name()}, caller.credentials.peer, call, caller.scope + "/" + escaped_group_id(id)}, why);
+    return {Code::kGroupAuthorizationFailed, call + " is refused: " + std::move(why)};
 }
 
 Task<Failure> run_on_group(Exchange& exchange, std::string id, GroupUse use, GroupStep step,
                            std::optional<groups::Reply>* reply) {
-    if (Failure refused = check_group(exchange, id, use.only_reads)) co_return refused;
+    if (Failure refused = check_group(exchange, id)) co_return refused;
     if (adds_to_log(use.kind)) {
         if (!co_await exchange.pay(RequestKind::kOther, {.written = use.bytes}, use.bytes,
                                    Deadline::after(exchange.clock(), kGroupWaitLimit)))
@@ -69,10 +76,13 @@ Task<Failure> run_on_group(Exchange& exchange, std::string id, GroupUse use, Gro
                 });
             }
             return one.run(key, use.sees_offsets, [&](groups::Group& group, const groups::Context& context) {
-                refusal = refusal_of(caller, user, use, key, group);
+                refusal = refusal_of(caller, use, key, group);
                 if (!refusal.empty()) return;
                 if (!group.exists()) group.claim(user);
+                const bool was_unused = group.is_unused();
                 step(group, context, ticket);
+                // A group that had only an operator's settings belongs to its first consumer.
+                if (was_unused && !group.is_unused() && !user.empty() && adds_to_log(use.kind)) group.claim(user);
             });
         });
         if (!coordinator) co_return;
@@ -88,13 +98,7 @@ Task<Failure> run_on_group(Exchange& exchange, std::string id, GroupUse use, Gro
             failure = Failure{Code::kNotCoordinator};
     });
     if (failure || refusal.empty()) co_return failure;
-    failure = {Code::kGroupAuthorizationFailed, std::move(refusal)};
-    audit::refused({.user = std::string{caller.name()},
-                    .peer = caller.credentials.peer,
-                    .action = std::string{to_string(exchange.header().call)},
-                    .object = key.scope + "/" + escaped_group_id(key.id)},
-                   failure.message);
-    co_return failure;
+    co_return refuse_group(exchange, key.id, std::move(refusal));
 }
 
 Task<Failure> refuse_while_locked(Exchange& exchange, std::string id, std::optional<std::vector<std::string>> topics) {
@@ -106,7 +110,7 @@ Task<Failure> refuse_while_locked(Exchange& exchange, std::string id, std::optio
             if (!topics || std::ranges::count(*topics, topic.name) > 0) names.insert(topic.name);
         }
     };
-    if (Failure failure = co_await run_on_group(exchange, id, {.needs_owner = NeedsOwner::kAlways}, look))
+    if (Failure failure = co_await run_on_group(exchange, id, {.access = auth::GroupAccess::kChange}, look))
         co_return failure;
     if (names.empty()) co_return Failure{};
     const auto suspend = [&] { return exchange.port().admin.suspend_queues(exchange.caller().scope, id, names); };
@@ -118,7 +122,7 @@ Task<Failure> refuse_while_locked(Exchange& exchange, std::string id, std::optio
 }
 
 Task<Failure> delete_in_group(Exchange& exchange, std::string id, std::function<Code(groups::Group&)> remove) {
-    if (Failure refused = check_group(exchange, id, false)) co_return refused;
+    if (Failure refused = check_group(exchange, id)) co_return refused;
     Failure failure;
     if (audit::is_on()) {
         // READ allows this call, and one request names thousands of groups. If attempts that delete nothing had lines,
@@ -130,14 +134,14 @@ Task<Failure> delete_in_group(Exchange& exchange, std::string id, std::function<
             code = remove(trial);
             deletes = trial.weight() != group.weight();
         };
-        failure = co_await run_on_group(exchange, id, {.needs_owner = NeedsOwner::kAlways}, try_on_copy);
+        failure = co_await run_on_group(exchange, id, {.access = auth::GroupAccess::kChange}, try_on_copy);
         if (failure) co_return failure;
         if (!deletes) co_return Failure{code};
     }
     const auto work = [&]() -> Task<Result<void>> {
         Code code = Code::kNone;
         failure = co_await run_on_group(
-            exchange, id, {.kind = RequestKind::kFrees, .needs_owner = NeedsOwner::kAlways},
+            exchange, id, {.kind = RequestKind::kFrees, .access = auth::GroupAccess::kChange},
             [&](groups::Group& group, const groups::Context&, groups::Ticket) { code = remove(group); });
         if (failure) co_return Error{ErrorCode::kUnavailable, to_string(failure.code), Fate::kUnknown};
         failure = {code};
@@ -184,7 +188,7 @@ Task<Failure> run_as_member(Exchange& exchange, std::string id, GroupUse use, Me
                             std::optional<groups::Reply>* reply) {
     using groups::StepInputs;
     const Caller& caller = exchange.caller();
-    if (Failure refused = check_group(exchange, id, false)) co_return refused;
+    if (Failure refused = check_group(exchange, id)) co_return refused;
     StepInputs inputs{.stamp = exchange.shared().topics.generation(caller.scope)};
     if (caller.identity)
         inputs.stamp += static_cast<std::uint64_t>(exchange.clock().now().time_since_epoch() / kPermissionsLife);

@@ -16,22 +16,20 @@ namespace millrace::kafka::port {
 
 using namespace group_service;
 
-// For which groups a call needs the owner's rights.
-enum class NeedsOwner : std::uint8_t { kNever, kIfOwned, kAlways };
-
 // Describes how a call uses its group.
 struct GroupUse {
     RequestKind kind = RequestKind::kOther;
-    bool only_reads = false;  // READ on the group is always enough
+    auth::GroupAccess access = auth::GroupAccess::kJoin;
     bool checks_topics = true;
     bool sees_offsets = true;
     std::size_t bytes = 0;  // that it may store
-    NeedsOwner needs_owner = NeedsOwner::kNever;
 };
 using GroupStep = std::function<void(groups::Group&, const groups::Context&, groups::Ticket)>;
 
 // Checks the id and the caller's permission on the group.
-Failure check_group(const Exchange& exchange, const std::string& id, bool only_reads);
+Failure check_group(const Exchange& exchange, const std::string& id);
+// Writes the refusal of a group to the audit log. Any loop.
+Failure refuse_group(const Exchange& exchange, const std::string& id, std::string why);
 // Checks the id, and that the caller may write to some stream of its scope.
 Failure check_transactional_id(const Exchange& exchange, const std::string& id);
 // The bits of the operations in Kafka's access rules that the caller may use on a group that it sees.

@@ -232,7 +232,7 @@ TEST_P(KafkaGroups, OffsetsBelongToOneTopic) {
     EXPECT_THAT(call<OffsetFetchResponse>(client, OffsetFetchRequest{"g"}).topics, IsEmpty());
 }
 
-TEST_P(KafkaGroups, ObeyOnlyTheirOwnerAndTheirMembers) {
+TEST_P(KafkaGroups, ObeyOnlyTheirOwner) {
     set_users({"root:prn::*,READ_UPDATE", "ann:prn::/scope:kafka/*,READ", "intern:prn::/scope:kafka/*,READ"});
     start();
     Client& ann = connect_as("ann");
@@ -256,7 +256,11 @@ TEST_P(KafkaGroups, ObeyOnlyTheirOwnerAndTheirMembers) {
     admin(Admin::CREATE_SHARE, "queue", with_topic, "ann").value();
     admin(Admin::CREATE_SHARE, "roots", with_topic, "root").value();
     for (const char* group : {"old", "g", "queue", "roots"}) {
-        EXPECT_NE(commit(intern, group, 0), Code::kNone) << group;
+        EXPECT_EQ(commit(intern, group, 0), kDenied) << group;
+        EXPECT_EQ(call<JoinGroupResponse>(intern, join_request(group)).error_code, kDenied) << group;
+        const ShareGroupHeartbeatRequest joins{group, "m", 0, {}, Values{"t"}};
+        EXPECT_EQ(call<ShareGroupHeartbeatResponse>(intern, joins).error_code, kDenied) << group;
+        EXPECT_EQ(call<LeaveGroupResponse>(intern, LeaveGroupRequest{group, "m", {{"m"}}}).error_code, kDenied);
         EXPECT_EQ(remove(intern, group), kDenied) << group;
         EXPECT_EQ(call<OffsetDeleteResponse>(intern, OffsetDeleteRequest{group, {{"t", {{0}}}}}).error_code, kDenied);
         const AlterShareGroupOffsetsRequest moved{group, {{"t", {{0, 0}}}}};
@@ -267,7 +271,22 @@ TEST_P(KafkaGroups, ObeyOnlyTheirOwnerAndTheirMembers) {
     }
     EXPECT_EQ(offset_of(intern, "g"), 1);
     EXPECT_TRUE(admin(Admin::CREATE_SHARE, "queue", with_topic, "intern").error().is(ErrorCode::kAlreadyExists));
-    EXPECT_EQ(commit(intern, commit_request("g", lead(intern, "g"), 2)), Code::kNone);
+    // A fetch needs no membership.
+    produce(connect_as("root"), "t", batch_of({"v"}));
+    const auto share_fetch = [&](Client& client) {
+        const ShareFetchRequest request{
+            .group_id = "queue", .member_id = "m", .topics = {{look_up(client, "t").topic_id, {{0}}}}};
+        return call<ShareFetchResponse>(client, request).responses.at(0).partitions.at(0);
+    };
+    for (const char* state : {"opening", "open"}) {
+        const auto refused = share_fetch(intern);
+        EXPECT_TRUE(refused.acquired_records.empty()) << state;
+        EXPECT_EQ(refused.error_code, kDenied) << state;
+    }
+    EXPECT_TRUE(admin(Admin::CONFIGURE, "later", with_setting, "root").ok());
+    const ShareGroupHeartbeatRequest joins{"later", "m", 0, {}, Values{"t"}};
+    EXPECT_EQ(call<ShareGroupHeartbeatResponse>(ann, joins).error_code, Code::kNone);
+    EXPECT_EQ(call<ShareGroupHeartbeatResponse>(intern, joins).error_code, kDenied);
     for (const char* group : {"old", "queue"}) {
         EXPECT_TRUE(admin(Admin::RESET, group, {}, "ann").ok()) << group;
         EXPECT_EQ(remove(ann, group), Code::kNone) << group;
@@ -327,6 +346,17 @@ TEST_P(KafkaGroups, AnOperatorSeesTheLagAndResetsAnEmptyGroup) {
     EXPECT_EQ(group.topics(0).partitions(1).lag(), 0);
     world_.run_for(11s);
     EXPECT_THAT(telemetry::render(), HasSubstr(R"(millrace_groups_lag_records{group="kafka/g",kind="kafka"} 3)"));
+    // The records have times in the first seconds of 1970.
+    const auto age_in_metrics = [] {
+        const std::string text = telemetry::render();
+        const std::string series = R"(millrace_groups_lag_seconds{group="kafka/g",kind="kafka"} )";
+        return text.contains(series) ? std::stod(text.substr(text.find(series) + series.size(), 30)) : -1;
+    };
+    const std::chrono::duration<double> since_1970 = world_.clock().wall_now().time_since_epoch();
+    EXPECT_NEAR(age_in_metrics(), since_1970.count() - 6, 6);
+    ASSERT_EQ(commit(client, commit_request("g", worker, 4)), Code::kNone);
+    world_.run_for(11s);
+    EXPECT_EQ(age_in_metrics(), 0);
     EXPECT_TRUE(admin(Admin::RESET, "g").error().is(ErrorCode::kFailedPrecondition));
     EXPECT_TRUE(admin(Admin::RESET, "typo").error().is(ErrorCode::kNotFound));
     world_.run_for(30s);

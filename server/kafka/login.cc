@@ -187,6 +187,18 @@ std::chrono::milliseconds Login::lifetime() const {
                                     milliseconds{1}, std::chrono::days{30});
 }
 
+void Login::note_opened(const Topic& topic, Permission permission) {
+    if (!caller_->identity || !audit::is_on()) return;
+    // In a flood the log omits lines, so it hears of the topic again.
+    if (clock_.now() >= forget_opened_at_) {
+        opened_.clear();
+        forget_opened_at_ = clock_.now() + std::chrono::minutes{1};
+    }
+    if (!opened_.emplace(topic.id, permission).second) return;
+    audit::opened({std::string{caller_->name()}, connection_.peer(), "open", topic.stream.to_string(),
+                   std::string{auth::permission_name(permission)}});
+}
+
 Task<Result<void>> Login::watch() {
     while (!is_stopped_) {
         const std::uint64_t version = options_.authenticator->version();
@@ -198,7 +210,8 @@ Task<Result<void>> Login::watch() {
             co_return bad_login("the client has not logged in within " + counted(kStrangerLife.count(), "second"));
         if (among_strangers_) break;
         const std::shared_ptr<const Caller> checked = caller_;
-        Result<auth::Identity> identity = co_await options_.authenticator->check_again(checked->credentials);
+        Result<auth::Identity> identity =
+            co_await options_.authenticator->check_again(checked->credentials, *checked->identity);
         if (caller_ != checked) continue;  // the client has logged in again meanwhile
         // Java's client renews its token only before a request, and a worker's locks would end with the connection.
         if (has_expired()) {

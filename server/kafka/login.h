@@ -9,6 +9,7 @@
 #include <list>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -34,8 +35,8 @@ public:
     static constexpr std::chrono::seconds kStrangerLife{20};
     // The longest lock of a queue.
     static constexpr std::chrono::hours kExpiredLife{1};
-    // For a change of the users or the keys.
-    static constexpr std::chrono::seconds kLookEvery{2};
+    // For a change of the users or the keys. With the time to notice a changed file, this stays below two seconds.
+    static constexpr std::chrono::milliseconds kLookEvery{750};
 
     Login(PortLoop& home, transport::Connection& connection);
     Login(const Login&) = delete;
@@ -56,6 +57,9 @@ public:
     Task<Result<std::string>> take_token(Bytes token);
     // The time by which the client must log in again; 0 means never.
     std::chrono::milliseconds lifetime() const;
+
+    // Tells the audit log, but not at each request. REQUIRES: a login.
+    void note_opened(const Topic& topic, Permission permission);
 
     // Completes when the connection must end, or after stop(). An error blames the client.
     Task<Result<void>> watch();
@@ -86,6 +90,8 @@ private:
     MonotonicTime check_at_ = clock_.now() + kStrangerLife;
     bool is_stopped_ = false;
     Signal changed_;
+    std::set<std::pair<std::uint64_t, Permission>> opened_;  // by topic id
+    MonotonicTime forget_opened_at_{};
 };
 
 }  // namespace millrace::kafka::port

@@ -22,7 +22,7 @@ void set_outcome(const Exchange& exchange, auto& answer, const Failure& failure)
 }
 
 Failure check_share_group(const Exchange& exchange, const std::string& id) {
-    return id.empty() ? Failure{Code::kInvalidGroupId} : check_group(exchange, id, false);
+    return id.empty() ? Failure{Code::kInvalidGroupId} : check_group(exchange, id);
 }
 
 Task<Failure> describe_share_offsets(Exchange& exchange, const DescribeShareGroupOffsetsRequest::Group& asked,
@@ -121,7 +121,7 @@ Task<Failure> alter_share_offsets(Exchange& exchange, const AlterShareGroupOffse
         }
         refusal = group.reset_starts(starts, context);
     };
-    const GroupUse use{.kind = RequestKind::kAdds, .needs_owner = NeedsOwner::kAlways};
+    const GroupUse use{.kind = RequestKind::kAdds, .access = auth::GroupAccess::kChange};
     if (Failure failure = co_await run_on_group(exchange, id, use, reset)) co_return failure;
     if (refusal) co_return group_failure(refusal.code, id, refusal.why);
     audit::note(audit::Trail::kOffsets, {std::string{caller.name()}, caller.credentials.peer, "AlterShareGroupOffsets",

@@ -8,6 +8,7 @@
 #include "common/runtime/crossing.h"
 #include "common/runtime/mutant.h"
 #include "segmentstore/groups/topic_ids.h"
+#include "server/kafka/group_requests.h"
 #include "server/kafka/share_request.h"
 
 namespace millrace::kafka::port {
@@ -47,13 +48,23 @@ Task<void> Sharing::pass(Subrequest& subrequest, Stop& stop) {
         Failure failure;
         const QueueHandle queue =
             part->queue ? part->queue : exchange_.port().queues.queues_on(subrequest.loop()).open(part->name, failure);
-        if (queue) {
+        // A fetch needs no membership, so the check of the heartbeats does not cover it.
+        Failure refusal;
+        const auto is_refused = [&] {
+            const queue_service::QueueName& name = part->name;
+            std::string why =
+                why_not_owner(exchange_.caller(), auth::GroupAccess::kJoin, {name.scope, name.group}, queue->owner());
+            if (!why.empty()) refusal = refuse_group(exchange_, name.group, std::move(why));
+            return static_cast<bool>(refusal);
+        };
+        if (queue && !(queue->is_open() && is_refused())) {
             queue->use();
             if (is_overtaken_ |= is_overtaken(*part, *queue); is_overtaken_) co_return;
             const bool has_records = part->is_fetched && queue->attach(holder_, session_->number) && wants_more();
             if (part->must_step || has_records) {
                 failure = co_await queue->step(subrequest, deadline, part->depends_on, [&] {
                     // The queue may have opened only now.
+                    if (is_refused()) return;
                     if (is_overtaken_ |= is_overtaken(*part, *queue); is_overtaken_) return;
                     part->queue = queue;
                     stop.has_steps = true;
@@ -65,6 +76,7 @@ Task<void> Sharing::pass(Subrequest& subrequest, Stop& stop) {
             if (!failure && part->is_fetched && part->taken.ranges.empty()) failure = queue->failure();
             holds_locks_ = holds_locks_ || queue->has_locks(holder_);
         }
+        if (refusal) failure = std::move(refusal);
         // The topic was deleted after the session had found it.
         if (failure.code == Code::kUnknownTopicOrPartition) failure.code = Code::kUnknownTopicId;
         if (failure) fail(*part, std::move(failure));

@@ -60,7 +60,7 @@ Task<Failure> Sharing::enter_session() {
     if (group.empty() || member.empty() || member.size() > groups::kGroupIdBytesMax)
         co_return Failure{Code::kInvalidRequest,
                           "the request needs a group's id, and a member's of at most 1,024 bytes"};
-    if (Failure refused = check_group(exchange_, group, false)) co_return refused;
+    if (Failure refused = check_group(exchange_, group)) co_return refused;
     const std::int32_t epoch = request_.share_session_epoch;
     if (epoch < -1 || (epoch == 0 && !is_fetch_)) co_return Failure{Code::kInvalidShareSessionEpoch};
     ShareSession::Key key{exchange_.caller().scope, std::string{exchange_.caller().name()}, group, member};
@@ -96,7 +96,9 @@ Task<FoundTopic> Sharing::find_topic(TopicId id) {
     if (!exchange_.caller().identity) co_return FoundTopic{*topic};
     const std::string resource = auth::stream_resource(session_->key.scope, topic.value()->name);
     // The refusal's text would name the topic.
-    co_return FoundTopic{*topic, {exchange_.need(Permission::kRead, resource, Code::kTopicAuthorizationFailed).code}};
+    const Code code = exchange_.need(Permission::kRead, resource, Code::kTopicAuthorizationFailed).code;
+    if (code == Code::kNone) exchange_.login().note_opened(**topic, Permission::kRead);
+    co_return FoundTopic{*topic, {code}};
 }
 
 // Adds and forgets the request's partitions, and makes the parts. Returns false if the session gets no memory.

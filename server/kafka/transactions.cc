@@ -162,7 +162,7 @@ Failure check_transactional_id(const Exchange& exchange, const std::string& id) 
     } else if (may_see || may_write_in(*caller.identity, caller.scope)) {
         return {};
     }
-    return refuse_id(exchange, id, "user '" + std::string{caller.name()} + "' needs READ_UPDATE on " + resource);
+    return refuse_id(exchange, id, caller.identity->why_not(Permission::kReadUpdate, resource));
 }
 
 Task<InitProducerIdResponse> init_transactions(Exchange& exchange, InitProducerIdRequest request) {
@@ -250,7 +250,7 @@ Task<AddPartitionsToTxnResponse> serve(Exchange& exchange, AddPartitionsToTxnReq
 
 Task<AddOffsetsToTxnResponse> serve(Exchange& exchange, AddOffsetsToTxnRequest request) {
     Failure failure = check_transactional_id(exchange, request.transactional_id);
-    if (!failure) failure = check_group(exchange, request.group_id, false);
+    if (!failure) failure = check_group(exchange, request.group_id);
     const std::vector<groups::Part> parts{{.name = request.group_id}};
     groups::Attempt attempt = attempt_of(exchange, request.transactional_id);
     if (!failure) {

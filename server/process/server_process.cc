@@ -331,8 +331,6 @@ kafka::topic_service::Options ServerProcess::broker_options() {
             .node_credentials = node_credentials,
             .node_token = [auth] { return auth != nullptr ? auth->tokens().node_token() : ""; },
             .login_life = *settings_.security.token_life,
-            .to_use_groups =
-                settings_.security.group_permission->word == "update" ? Permission::kReadUpdate : Permission::kRead,
             .store_network = &security_.controller_runtime().network,
             .inside = [this](const Endpoint& store) { return assembly_->address_inside(store); }};
 }

@@ -123,6 +123,8 @@ public:
     bool has_status();
     // Whether the group has answered since catch_up(true), and the effect is admitted to the log.
     bool has_fresh_terms() const { return !must_ask_ && !is_asking_ && !terms_failure_; }
+    // That of the group, as of the last terms.
+    const std::string& owner() const { return owner_; }
     const Failure& terms_failure() const { return terms_failure_; }
     bool is_asking() const { return !is_over() && (must_ask_ || is_asking_); }
     // Waits until `is_done` holds, until `until`, or until the subrequest is cancelled.
@@ -254,6 +256,7 @@ private:
 
     Failure refusal_;  // why it is not open, and will end
     Failure terms_failure_;
+    std::string owner_;
     bool must_ask_ = true;
     bool is_asking_ = false;
     bool is_forced_ = false;

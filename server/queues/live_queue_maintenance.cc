@@ -78,6 +78,7 @@ Task<void> LiveQueue::ask() {
 Failure LiveQueue::accept(const Result<ShareTerms>& terms, bool is_forced) {
     if (!terms && !terms.error().is(ErrorCode::kNotFound))
         return {Code::kKafkaStorageError, "the group's coordinator does not answer: " + terms.error().detail()};
+    if (terms) owner_ = terms->owner;
     const topics::PartitionView view{*container_, partition().name};
     const std::optional<groups::Reset> reset = terms ? terms->reset_of(*key_.queue, name_.topic->name) : std::nullopt;
     groups::Queue* stored = coordinator_->find_queue(key_);

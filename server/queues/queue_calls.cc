@@ -83,11 +83,10 @@ std::vector<std::optional<ContainerId>> containers_of_receipts(const std::vector
     return containers;
 }
 
-Error refuse_worker(const Caller& caller, const std::string& group, const std::string& needs) {
-    const std::string user{caller.name()};
-    const std::string why = "user '" + user + "' needs " + needs;
-    audit::refused({user, caller.credentials.peer, "kafkaQueues", caller.scope + "/" + escaped_group_id(group)}, why);
-    return {ErrorCode::kPermissionDenied, why};
+Error refuse_worker(const Caller& caller, const std::string& group, const std::string& why) {
+    const std::string queue = caller.scope + "/" + escaped_group_id(group);
+    audit::refused({std::string{caller.name()}, caller.credentials.peer, "kafkaQueues", queue}, why);
+    return {ErrorCode::kPermissionDenied, "cannot work in queue " + queue + ": " + why};
 }
 
 }  // namespace
@@ -112,13 +111,12 @@ Task<Result<std::string>> QueueCalls::handle(rpc::Request call) {
     caller.scope = request.scope();
     if (!request.topics().empty()) {
         if (caller.identity && !caller.identity->node)
-            co_return refuse_worker(caller, request.group(), "to be a node to forward a call");
+            co_return refuse_worker(caller, request.group(), "only a node may forward a call");
         co_return (co_await work_.answer(request)).SerializeAsString();
     }
     const std::string resource = group_resource(request.scope(), request.group());
-    if (const Permission needed = shared_.options.to_use_groups; !caller.may(needed, resource))
-        co_return refuse_worker(caller, request.group(),
-                                std::string{auth::permission_name(needed)} + " on " + resource);
+    if (!caller.may(Permission::kRead, resource))
+        co_return refuse_worker(caller, request.group(), caller.identity->why_not(Permission::kRead, resource));
 
     const WorkerGroupHandle* const known = worker_groups_.find(resource);
     const WorkerGroupHandle workers = known != nullptr ? *known : std::make_shared<WorkerGroup>();
@@ -171,6 +169,7 @@ Task<Result<void>> QueueCalls::learn_topics(WorkerGroupHandle workers, Request r
             names.insert(topic.name);
     }
     workers->topics = std::move(names);
+    workers->owner = terms->owner;
     co_return ok();
 }
 
@@ -187,17 +186,28 @@ Task<Result<QueueCalls::Topics>> QueueCalls::admit(const Caller& caller, WorkerG
             workers->is_asking = false;
         });
     }
+    const std::string why =
+        why_not_owner(caller, auth::GroupAccess::kJoin, {request.scope(), request.group()}, workers->owner);
+    // The caller may just have created a new group of this name.
+    if (!why.empty() && !afresh) co_return co_await admit(caller, workers, request, true);
+    if (!why.empty()) co_return refuse_worker(caller, request.group(), why);
     Topics topics;
     request.clear_topics();
     for (const std::string& name : std::set{workers->topics}) {
         // The message must not name the topic.
         if (!may_read_topic(caller, request.scope(), name))
-            co_return refuse_worker(caller, request.group(), "READ on every topic of the group");
+            co_return refuse_worker(
+                caller, request.group(),
+                "user '" + std::string{caller.name()} +
+                    "' needs READ on every topic of the group, which `millrace user grant --consume` gives");
         const Result<TopicHandle> topic = co_await shared_.topics.find(request.scope(), name);
         if (!topic && (topic.error().is(ErrorCode::kNotFound) || topic.error().is(ErrorCode::kInUse))) continue;
         if (!topic) co_return topic.error();
         topics.push_back(*topic);
         request.add_topics(name);
+        if (caller.identity && request.action() == Request::TAKE && audit::is_on())
+            audit::opened(
+                {std::string{caller.name()}, caller.credentials.peer, "open", (*topic)->stream.to_string(), "READ"});
     }
     if (!topics.empty()) co_return topics;
     if (!afresh) co_return co_await admit(caller, workers, request, true);

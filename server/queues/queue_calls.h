@@ -35,6 +35,7 @@ private:
     // worker.
     struct WorkerGroup {
         std::set<std::string> topics;
+        std::string owner;
         Topics placed;  // the topics whose partitions lie in `containers`
         std::set<std::uint32_t> containers;
         MonotonicTime asked_at = MonotonicTime::min();

@@ -17,7 +17,7 @@ Task<Result<ShareTerms>> ask_share_terms(Shared& shared, GroupAdmin& admin, std:
     const records::KafkaGroup& found = reply->groups(0);
     const groups::GroupSettings settings =
         groups::with_defaults({found.settings().begin(), found.settings().end()}, shared.options.group_defaults);
-    co_return ShareTerms{found.nonce(), groups::share_settings(settings), to_starts(found.topics())};
+    co_return ShareTerms{found.nonce(), groups::share_settings(settings), to_starts(found.topics()), found.owner()};
 }
 
 }  // namespace millrace::kafka::queue_service

@@ -30,6 +30,7 @@ struct ShareTerms {
     std::uint64_t nonce = 0;  // a later group of the same id has another
     groups::ShareSettings settings{};
     groups::Starts topics{};
+    std::string owner{};
 };
 
 // Asks the group's coordinator, on any node, and checks no permission. kNotFound is that coordinator's word that no

@@ -392,8 +392,10 @@ private:
                sessions_.lease(job.credentials, job.caller, job.path.at("scope"),
                                connections == limits::kUnlimited ? std::nullopt : std::optional{connections}));
         std::function<Task<Result<auth::Identity>>()> again;
-        if (job.caller && job.match.handle == follow_stream) {
-            again = [this, credentials = job.credentials] { return options_.authenticator->check_again(credentials); };
+        if (job.caller && lane_of(job.match) == Lane::kFollowers) {
+            again = [this, credentials = job.credentials, caller = *job.caller] {
+                return options_.authenticator->check_again(credentials, caller);
+            };
         }
         // The route stops a little early, so that its own error reaches the caller.
         const MonotonicTime now = runtime_.clock.now();

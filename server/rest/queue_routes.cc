@@ -105,6 +105,8 @@ Answer take_records(Call& call) {
         ticket.step_aside();
         if (call.transfer->followers.closed()) co_return Error{ErrorCode::kClosed, "the server stops"};
         if (takes) MR_CO_TRY_VOID(co_await ticket.hold_reply(needed, call.transfer->ends_at));
+        // The session may go on with the same user's other credentials.
+        if (takes && call.transfer->log_in) MR_CO_TRY_VOID(co_await call.transfer->log_in());
         co_return !call.transfer->has_client_left();
     };
     for (;;) {

@@ -37,7 +37,7 @@ constexpr std::size_t kSegmentsPerFollower = 200;
 // Proxies close connections that are silent for 30 seconds or more.
 constexpr std::chrono::seconds kHeartbeat{15};
 // A follower sends nothing on credentials that were last checked longer ago.
-constexpr std::chrono::seconds kLoginCheckEvery{5};
+constexpr std::chrono::milliseconds kLoginCheckEvery{500};
 constexpr std::string_view kEndId = "end";
 
 struct Start {

@@ -19,11 +19,11 @@ Result<void> check_transfer(const Call& call, Permission permission) {
     // The controller checks a topic's exact name, before it gives a token.
     if (call.caller->may(permission, resource, auth::Spelling::kEither)) return ok();
     const std::string user{call.caller->name()};
-    const std::string why =
-        "user '" + user + "' needs " + std::string{auth::permission_name(permission)} + " on " + resource;
+    const std::string why = call.caller->why_not(permission, resource);
     const char* const action = permission == Permission::kRead ? "readEvents" : "appendEvents";
     audit::refused({.user = user, .peer = call.peer, .action = action, .object = stream.to_string()}, why);
-    return Error{ErrorCode::kPermissionDenied, why};
+    return Error{ErrorCode::kPermissionDenied, (permission == Permission::kRead ? "cannot read " : "cannot write to ") +
+                                                   stream.to_string() + ": " + why};
 }
 
 Result<std::string> key_in(const Call& call) {

@@ -63,7 +63,7 @@ auth::Credentials credentials_of(const telemetry::HttpRequest& request) {
 Result<void> check_metrics_reader(const auth::Identity& caller, const std::string& peer) {
     if (caller.may(Permission::kRead, auth::root_resource())) return ok();
     const std::string user{caller.name()};
-    const std::string why = "user '" + user + "' needs READ on " + auth::root_resource();
+    const std::string why = caller.why_not(Permission::kRead, auth::root_resource());
     audit::refused({.user = user, .peer = peer, .action = "readMetrics"}, why);
     return Error{ErrorCode::kPermissionDenied, why};
 }

@@ -113,9 +113,23 @@ Task<Result<void>> Security::protect_directories() {
 }
 
 Task<Result<void>> Security::start_audit() {
-    const std::string& directory = server_.audit_dir->text;
-    if (directory.empty()) co_return ok();
-    MR_CO_TRY(audit_, co_await audit::AuditLog::open(runtime_, {directory, server_.audit_bytes->bytes}));
+    std::string directory = server_.audit_dir->text;
+    // Nobody has agreed to move this log's files away, so it must never stop the server or its changes.
+    const bool is_default = directory.empty();
+    if (is_default && !settings_.authenticates()) co_return ok();
+    if (is_default && server_.data_dir->text.empty()) {
+        warn("audit log", "a controller has no data directory, so it keeps no audit log. Set audit-dir");
+        co_return ok();
+    }
+    if (is_default) directory = server_.data_dir->text + "/audit";
+    auto opened = co_await audit::AuditLog::open(
+        runtime_,
+        {.directory = directory, .changes_bytes_max = server_.audit_bytes->bytes, .drops_oldest = is_default});
+    if (!opened && is_default && opened.error().is(ErrorCode::kNoSpace)) {
+        warn("audit log", "the disk had no space for the audit log. Free some, and restart the server");
+        co_return ok();
+    }
+    MR_CO_TRY(audit_, std::move(opened));
     audit::use_in_process(audit_.get());
     if (settings_.authenticates()) user_audit_ = std::make_unique<UserAudit>(runtime_, *audit_, directory);
     co_return ok();
@@ -293,11 +307,9 @@ std::unique_ptr<rpc::Rpc> Security::make_rpc(rest::LocalCalls& local) const {
     controller::access::Admit admit;
     if (limits_) admit = [this](std::string scope) { return limits_->admit_call(std::move(scope)); };
     if (!auth_) return controller::access::limit_calls(std::move(rpc), std::move(admit));
-    const bool groups_need_update = settings_.group_permission->word == "update";
     return controller::access::guard_calls(
         std::move(rpc), auth_->authenticator(), auth_->tokens(),
-        {.to_use_groups = groups_need_update ? Permission::kReadUpdate : Permission::kRead,
-         .admit = std::move(admit),
+        {.admit = std::move(admit),
          .on_login = [callers](const std::string& peer, std::string_view user) { callers->logged_in(peer, user); }});
 }
 
@@ -308,7 +320,7 @@ segmentstore::SegmentStoreOptions Security::protect(segmentstore::SegmentStoreOp
                     {"connections", most});
         options.connections_max = most;
     }
-    if (auth_) options.tokens = segmentstore::signed_tokens(auth_->tokens(), runtime_.clock);
+    if (auth_) options.tokens = segmentstore::signed_tokens(auth_->tokens(), runtime_.clock, &auth_->authenticator());
     if (shows_node_certificate()) {
         options.is_node = [this](const ByteStream& stream) {
             return std::ranges::count(node_names_, tls::peer_name(stream)) > 0;

@@ -129,12 +129,6 @@ struct SecuritySettings {
                        "",
                        "More identity providers: files, separated by commas, that each hold the other jwt settings",
                        {.placeholder = "FILES"}};
-    config::Setting<config::Choice> group_permission{
-        owner,
-        "reader-group-permission",
-        config::Choice{"read"},
-        "The permission on a reader group that lets a user create and join it, and change and delete its own",
-        {.words = {"read", "update"}}};
     File limits_file{
         owner, "limits-file", {}, "Limits for scopes; they apply with or without security", {.placeholder = "FILE"}};
 

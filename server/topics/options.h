@@ -95,8 +95,6 @@ struct Options {
     std::function<std::string()> node_token{};
     // A connection's credentials are checked again after this time.
     std::chrono::nanoseconds login_life = auth::kDefaultTokenLife;
-    // The permission on a group that lets a user join it, commit for it and delete it.
-    Permission to_use_groups = Permission::kRead;
 
     // With these the port reads preludes from the stores. Null: the network of the port's runtime.
     Network* store_network = nullptr;

@@ -9,6 +9,7 @@
 
 #include <atomic>
 #include <csignal>
+#include <cstdlib>
 #include <iostream>
 #include <map>
 #include <mutex>
@@ -17,6 +18,7 @@
 #include "common/base/text.h"
 #include "common/telemetry/log.h"
 #include "millrace/client.h"
+#include "millrace/profile.h"
 
 namespace millrace {
 namespace {
@@ -83,7 +85,11 @@ struct Job {
 Result<void> work(const std::string& controllers, std::size_t memory, const Job& job, Trap& trap,
                   const std::atomic<bool>& closes) {
     const auto log = [&trap](LogLevel level, std::string_view line) { trap.look_at(level, line); };
-    MR_TRY(const auto client, Client::create({.controller = controllers, .log = log}));
+    const char* const profile = std::getenv("MILLRACE_PROFILE");  // NOLINT(concurrency-mt-unsafe)
+    MR_TRY(ClientOptions options, profile != nullptr ? load_profile(profile) : ClientOptions{});
+    options.controller = controllers;
+    options.log = log;
+    MR_TRY(const auto client, Client::create(options));
     MR_TRY(const auto worker,
            client->groups().join_with_state(job.group, {.table = job.table,
                                                         .outputs = {job.output},

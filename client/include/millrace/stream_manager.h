@@ -67,7 +67,8 @@ struct StreamDescription {
 struct StreamStorage {
     std::int64_t live_bytes = 0;  // the events that the stream keeps, in all epochs, framing included
     // The streams of a container share its objects in long-term storage, so the server counts dead bytes only for whole
-    // containers. These figures cover the containers that hold the stream's segments.
+    // containers. These figures cover the containers that hold the stream's segments. They are all 0 for a user
+    // without READ on `prn::/`.
     std::int64_t containers = 0;
     std::int64_t container_live_bytes = 0;
     std::int64_t container_dead_bytes = 0;    // deleted or truncated, and not freed yet

@@ -129,13 +129,13 @@ inline std::string basic(const std::string& user, const std::string& password = 
 
 class GuardFixture : public testing::Test {
 protected:
-    explicit GuardFixture(Permission to_use_groups = Permission::kRead) {
+    GuardFixture() {
         MR_CHECK(tokens_.load_keys(auth::generate_token_key()).ok());
         authenticator_.set_bearer_keys(auth::BearerKeys::parse(kProviderKey).value());
         set_user("admin", "prn::*,READ_UPDATE;login=password+token+foreign-certificate");
         auto port = std::make_unique<Port>();
         port_ = port.get();
-        guard_ = guard_calls(std::move(port), authenticator_, tokens_, {to_use_groups, admit()});
+        guard_ = guard_calls(std::move(port), authenticator_, tokens_, {admit()});
         world_.run([this] { return start(); }).value();
     }
     ~GuardFixture() override {
@@ -147,8 +147,8 @@ protected:
     }
 
     // Without rules, removes the user.
-    void set_user(const std::string& name, const std::string& rules) {
-        lines_[name] = rules.empty() ? "" : name + ":" + hash_ + ":" + rules + "\n";
+    void set_user(const std::string& name, const std::string& rules, const std::string& hash = "") {
+        lines_[name] = rules.empty() ? "" : name + ":" + (hash.empty() ? hash_ : hash) + ":" + rules + "\n";
         std::string file;
         for (const auto& entry : lines_) file += entry.second;
         authenticator_.set_users(auth::Users::parse(file).value());
@@ -179,6 +179,13 @@ protected:
         return reply;
     }
 
+    // Whether a store with these users would still accept the token.
+    bool holds(const std::string& token) {
+        const auth::VerifiedToken verified = tokens_.verify(token).value();
+        const auto user = authenticator_.user_now(verified.user, verified.basis.value().proof);
+        return user && verified.basis->holds_for(user->rules);
+    }
+
     Admit admit() {
         return [this](std::string scope) -> Task<Result<void>> {
             admitted_.push_back(std::move(scope));
@@ -196,6 +203,7 @@ protected:
     std::unique_ptr<rpc::Rpc> guard_;
     Port* port_ = nullptr;
 
+    const std::string hash_ = auth::PasswordHash::of("secret", 1).to_string();
     std::map<std::string, rpc::Request> reached_;  // the calls that got past the guard during the last send()
     bool run_handlers_ = true;                     // if false, everything exists and all other replies are empty
     std::vector<std::string> admitted_;
@@ -227,7 +235,6 @@ private:
     }
 
     const Endpoint store_address_{"store", 12345};
-    const std::string hash_ = auth::PasswordHash::of("secret", 1).to_string();
     std::map<std::string, std::string> lines_;
     int calls_ = 0;
     Port unguarded_;

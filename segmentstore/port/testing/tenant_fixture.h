@@ -49,11 +49,12 @@ protected:
     }
     ~TenantTest() override {
         stop();
+        world_.run([this] { return users_.close(); });
         if (limits_) world_.run([this] { return limits_->close(); });
     }
 
     void start_secure() {
-        options_.tokens = signed_tokens(authority_, node_.runtime().clock);
+        options_.tokens = signed_tokens(authority_, node_.runtime().clock, &users_);
         start();
     }
     // Opens the limits anew, as a new process does.
@@ -148,6 +149,7 @@ protected:
     sim::Node& client_node_ = world_.add_node("client");
     sim::SimLoops loops_{world_, node_.runtime(), GetParam() - 1, 1};
     auth::TokenAuthority authority_{node_.runtime().clock, kLife};
+    auth::Authenticator users_{node_.runtime(), authority_};
     std::unique_ptr<limits::Limits> limits_;
     SegmentStoreOptions options_;
     std::unique_ptr<SegmentStore> store_;

@@ -60,6 +60,11 @@ def value_of(default):
     return "" if default == "required" else default
 
 
+def removed_settings():
+    corrected = json.loads(interface("corrected.json")).items()
+    return {what.split()[1] for what, one in corrected if what.startswith("setting ") and one["now"] == "removed"}
+
+
 def edges_of(values):
     """Returns the limits in a cell such as 'bytes, 1MiB to 64GiB', or each word of 'table, json'."""
     bounds = re.search(r"(?:, (\S+) to|, at most) (\S+)$", values)
@@ -115,8 +120,7 @@ class InterfaceTest(SystemTest):
         for part, released in settings_of(interface("settings.md")).items():
             self.assertGreater(len(released), 4)
             for name, (default, _) in released.items():
-                self.assertIn(name, settings[part])
-                compare(f"setting {name}", value_of(default), settings[part][name])
+                compare(f"setting {name}", value_of(default), settings[part].get(name, "removed"))
 
         corrected = json.loads(interface("corrected.json"))
         for what, correction in corrected.items():
@@ -138,7 +142,7 @@ class InterfaceTest(SystemTest):
             accepted = {
                 name: edges
                 for name, (_, values) in released.items()
-                if (edges := edges_of(values)) and not name.endswith("-port")
+                if (edges := edges_of(values)) and not name.endswith("-port") and name not in removed_settings()
             }
             # This setting needs others, which rule out `security = off`.
             if edges := accepted.pop("jwt-keys-refresh-seconds", None):
@@ -163,7 +167,7 @@ class InterfaceTest(SystemTest):
             role, *flags = line.split()
             listed = re.findall(r"^ +(--[a-z-]+)", self.done(run(role, "--help")).out.decode(), re.MULTILINE)
             self.assertGreater(len(flags), 20, role)
-            self.assertEqual(set(flags) - set(listed), set(), role)
+            self.assertLessEqual(set(flags) - set(listed), {f"--{name}" for name in removed_settings()}, role)
 
     def test_metrics(self):
         now = {

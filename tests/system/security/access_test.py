@@ -7,7 +7,6 @@ import socket
 import ssl
 import struct
 import subprocess
-import time
 import unittest
 from pathlib import Path
 
@@ -47,7 +46,7 @@ def least_rules(call):
     permission, resource = call.needs.split()
     rules = [f"{RESOURCES[resource]},{PERMISSIONS[permission]}"]
     if resource == "group" or "with the group" in call.note:
-        rules += [f"{RESOURCES['scope']},READ", f"{RESOURCES['group']},READ"]
+        rules.append(f"{RESOURCES['group']},READ")
     if "with the whole scope" in call.note:
         rules.append(owner_of(SCOPE))
     return ";".join(rules)
@@ -295,7 +294,7 @@ class RoutesTest(AccessCase):
         self.revoke("leaver")
         for caller, (certificate, header) in wrong_callers.items():
             rest = self.rest(header, certificate)
-            for name in rows if caller == "no credentials" else ("getNewestEvents",):
+            for name in rows if caller in ("no credentials", "a revoked password") else ("getNewestEvents",):
                 self.assertEqual(self.ask(rest, name).status, 401, (caller, name))
         for name, user in too_weak:
             with self.subTest(route=name, user=user):
@@ -384,7 +383,7 @@ class FramesTest(AccessCase):
         }
 
     def test_every_frame(self):
-        self.start("--token-life-seconds", "5")
+        self.start()
         self.admin("table", "create", f"{SCOPE}/prices")
         segments = {"orders": SEGMENT, "prices_kvtable": TABLE_SEGMENT}
         revoked = {stream: self.token("leaver", stream) for stream in reversed(segments)}
@@ -469,7 +468,7 @@ class FramesTest(AccessCase):
                         self.assertNotEqual(kind, DATA_APPENDED, name)
 
     def revoke_on_an_open_connection(self):
-        """A writer and a waiting reader lose their access when their tokens end, and get no new ones."""
+        """A writer and a waiting reader lose their access with their user, and get no new tokens."""
         self.admin("stream", "create", f"{SCOPE}/busy", "--segments", "1")
         segment = f"{SCOPE}/busy/0.#epoch.0"
         self.admin("stream", "create", f"{SCOPE}/quiet", "--segments", "1")
@@ -483,19 +482,8 @@ class FramesTest(AccessCase):
             self.server.controller, "getDelegationToken", field(1, SCOPE) + field(2, "busy"), "leaver"
         )
         self.assertEqual(reply.status, UNAUTHENTICATED)
-        end, accepted = claims_of(writer.token)["exp"], 1
-
-        def is_refused():
-            nonlocal accepted
-            sent_at = time.time()
-            code = self.answer(writer, append_block(WRITER, event(b"more"), 1, accepted + 1))
-            if code is None:
-                self.assertLess(sent_at, end + 1, "the server accepts an append after the token's end")
-                accepted += 1
-            return code == EXPIRED
-
-        wait_for(is_refused, "the token to expire", pause_s=0.2)
-        self.assertEqual(len(self.admin("read", f"{SCOPE}/busy").splitlines()), accepted)
+        self.assertEqual(self.answer(writer, append_block(WRITER, event(b"more"), 1, 2)), EXPIRED)
+        self.assertEqual(self.admin("read", f"{SCOPE}/busy"), b"allowed\n")
         self.admin("write", f"{SCOPE}/quiet", stdin=b"too late\n")
         self.assertNotIn(b"too late", reader.next()[1])
 

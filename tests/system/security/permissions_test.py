@@ -19,10 +19,10 @@ USERS = {
 
 
 class PermissionsTest(SecureTest):
-    def start(self, *options):
+    def start(self):
         for user, rules in USERS.items():
             self.secrets.add_user(user, rules)
-        self.running = self.secure_server(*options)
+        self.running = self.secure_server()
         self.may("admin", "scope create shop")
         self.may("owner", "stream create shop/orders")
         self.may("writer", "write shop/orders", stdin=b"one\n")
@@ -117,15 +117,6 @@ class PermissionsTest(SecureTest):
             "wages",
             self.may_not("reader", "group describe shop/payroll", "on every stream"),
         )
-
-    def test_groups_can_need_permission_to_update(self):
-        self.start("--reader-group-permission", "update")
-        self.may_not(
-            "reader",
-            "group create shop/billing orders",
-            f"needs READ_UPDATE on {SCOPE}/reader-group:billing",
-        )
-        self.may("owner", "group create shop/billing orders")
 
 
 if __name__ == "__main__":

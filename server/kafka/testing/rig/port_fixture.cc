@@ -78,7 +78,7 @@ Task<Result<void>> PortRig::start_process() {
             return auth::Credentials{process.tokens.node_authorization(), "", ""};
         };
         options.node_token = [&process] { return process.tokens.node_token(); };
-        store.tokens = segmentstore::signed_tokens(process.tokens, process.runtime.clock);
+        store.tokens = segmentstore::signed_tokens(process.tokens, process.runtime.clock, &process.authenticator);
         control.node_token = [&process] { return process.tokens.node_token(); };
         process.rpc = controller::access::guard_calls(std::move(process.rpc), process.authenticator, process.tokens);
     }

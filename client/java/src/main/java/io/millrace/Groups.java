@@ -349,7 +349,7 @@ public final class Groups {
                 next = next.as(current.id(), current.generation());
                 // If this process dies after the controller's update, the flag makes the readers finish the reset.
                 replica.write(state -> List.of(new GroupUpdate.SetResetting(true)));
-            } while (!calls.update(group, next));
+            } while (!update(replica, group, next));
             long generation = next.generation() + 1;
             try {
                 GroupUpdate first = calls.firstState(next.as(next.id(), generation));
@@ -366,6 +366,19 @@ public final class Groups {
                 throw failure.during("the reset of reader group " + group + " has begun")
                         .withEffect(true);
             }
+        }
+    }
+
+    /** After a refusal, the flag would make the group wait for a reset that never comes. */
+    private boolean update(GroupReplica replica, GroupName group, GroupSettings next) {
+        try {
+            return calls.update(group, next);
+        } catch (MillraceException failure) {
+            if (failure.code() != Code.PERMISSION_DENIED) throw failure;
+            replica.write(state -> state.settings.generation() == next.generation()
+                    ? List.of(new GroupUpdate.SetResetting(false))
+                    : List.of());
+            throw failure;
         }
     }
 
