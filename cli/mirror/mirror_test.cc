@@ -398,6 +398,20 @@ TEST_F(Mirror, GroupsWaitForAStoppedCopyUntilItsSourceIsGone) {
     EXPECT_TRUE(run(copies.describe(kGroup)));
 }
 
+TEST_F(Mirror, TheSourcesTailIncludesTheCommitsThatAreDecided) {
+    Sides sides{user.from, {user.to, [](const std::string&) {}}};
+    StreamCopy copy{sides, kStream, kStream};
+    const auto writer = must(client::TransactionalWriterCore::open(user.from, kStream, {}));
+    for (std::int64_t events = 1; events <= 20; ++events) {
+        const auto transaction = must(writer->begin());
+        run(write(*transaction->events(), 1, 10));
+        must(transaction->commit());
+        EXPECT_EQ(must(copy.source_tail()).value().begin()->second, 18 * events);
+        run(transaction->close());
+    }
+    run(sides.close());
+}
+
 TEST_F(Mirror, RetentionWaitsAfterAFailoverUntilANewerCallResumesIt) {
     must(from.update_configuration(kStream, {.retention = {RetentionPolicy::By::kBytes, 100, 100}}));
     copy_a_while();

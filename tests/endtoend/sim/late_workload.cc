@@ -283,6 +283,7 @@ private:
             {1, [this] { return change_kafka_group(Groups::RETRY); }},
             {1, [this] { return change_kafka_group(Groups::ABORT_TRANSACTION); }},
             {1, [this] { return call_the_roll(); }},
+            {1, of([this] { return controller().call(std::string{proto::kResumeRetentionMethod}, ""); })},
         };
     }
 

@@ -62,6 +62,7 @@ final class Controllers {
             "partitionTopic",
             "truncateTopic",
             "deleteTopic",
+            "resumeRetention",
             "change");
     /** A ticket is outdated only by a change that has succeeded, so only a flood of those uses so many. */
     private static final int TICKETS_MAX = 100;
