@@ -104,6 +104,27 @@ class CopyTest(TwoSides):
         self.assertEqual(target.setting("orders", "retention.bytes"), "7000000")
         self.assertEqual(len(self.cli("read", "shop/orders").splitlines()), 25)
 
+    def test_a_group_waits_for_its_output(self):
+        source, target = self.source, self.target
+        mirror = self.copy_orders()
+        source.create("results", 1)
+        # An open transaction keeps the mirror from the records behind it.
+        producer = source.producer(**{"transactional.id": "slow"})
+        producer.init_transactions(PATIENCE_S)
+        producer.begin_transaction()
+        producer.produce("results", b"open")
+        producer.flush(PATIENCE_S)
+        source.write("results", numbered(range(5)))
+        source.commit("billing", "orders", [5])
+        # Each new topic shows that the mirror has looked at the groups again.
+        for name in ("a", "b", "c"):
+            source.create(name, 1)
+            mirror.wait_for(lambda name=name: target.partitions(name), "the new topic")
+        self.assertNotEqual(target.committed("billing", "orders"), [(5, "at 5")])
+        producer.abort_transaction(PATIENCE_S)
+        mirror.wait_for(lambda: target.committed("billing", "orders") == [(5, "at 5")], "the group")
+        self.assertEqual(len(target.read("results")[0]), 5)
+
     def test_a_copy_cleans_no_record_that_its_source_got_after_compaction_ended(self):
         mirror = self.copy_orders({"cleanup.policy": "compact"})
         self.source.change("orders", "cleanup.policy", "delete")
