@@ -93,8 +93,9 @@ Task<void> add_dependents(Review& review, StreamName target) {
     };
     client::StreamAdmin streams{review.client};
     client::group::GroupAdmin groups{review.client};
-    std::vector<std::string> scopes = found(co_await streams.list_scopes());
-    if (scopes.empty()) scopes = {target.scope};
+    const std::vector<std::string> scopes = found(co_await streams.list_scopes());
+    if (trouble.empty() && std::ranges::count(scopes, target.scope) == 0)
+        trouble = "this user may not list the scope " + target.scope;
     for (const std::string& scope : scopes) {
         const std::vector<std::string> names = found(co_await groups.list(scope));
         for (const std::string& name : names) {

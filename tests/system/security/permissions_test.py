@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The commands work with exactly the rules that docs/operate/permissions.md names for their job, and not with less."""
 
+import re
 import unittest
 from pathlib import Path
 
@@ -87,6 +88,7 @@ class PermissionsTest(SecureTest):
         self.running.terminate()
         log = Path(self.running.log_path).read_text()
         self.assertIn("user=writer call=deleteStream object=shop/orders outcome=SUCCESS", log)
+        self.assertEqual(re.findall(r"call refused.* user=writer call=(\w+)", log), ["createStream"])
 
     def test_reader_groups(self):
         self.start()
