@@ -11,7 +11,8 @@ millrace_library(client
     group/group_history.cc group/group_manager.cc group/group_reader.cc group/inbox.cc group/leases.cc
     group/lost_streams.cc group/member.cc group/plan.cc group/replay_limits.cc group/replica.cc group/skips.cc
     group/start_notes.cc group/state.cc
-    group/time_windows.cc group/versioned.cc group/worker_marks.cc keyed/conversion.cc keyed/link.cc keyed/range.cc
+    group/time_windows.cc group/versioned.cc group/worker_marks.cc keyed/conversion.cc keyed/event_time.cc
+    keyed/link.cc keyed/range.cc keyed/range_commit.cc keyed/range_merge.cc keyed/timer_index.cc
     keyed/range_feed.cc keyed/range_reader.cc keyed/range_status.cc keyed/slot_format.cc keyed/state_rows.cc
     keyed/state_table.cc keyed/state_worker.cc keyed/worker_core.cc keyed/workers_admin.cc
     queue/queue_calls.cc queue/verdicts.cc

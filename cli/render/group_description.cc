@@ -2,10 +2,12 @@
 #include "cli/render/group_description.h"
 
 #include <algorithm>
+#include <set>
 
 #include "cli/render/text_table.h"
 #include "common/base/text.h"
 #include "common/model/segment_words.h"
+#include "common/telemetry/json_line.h"
 
 namespace millrace::cli {
 namespace {
@@ -53,11 +55,19 @@ std::string lag_table(const GroupDescription& group, const std::vector<server::S
 }
 
 std::string key_range_table(const GroupDescription::Workers& workers) {
+    const bool has_clocks = std::ranges::any_of(workers.ranges, [](const auto& one) { return one.clock.has_value(); });
     std::vector<std::vector<std::string>> rows{{"KEY_RANGE", "WORKER", "UNREAD_BYTES"}};
-    for (const auto& [keys, worker, unread_bytes] : workers.ranges)
+    if (has_clocks) rows.back().emplace_back("CLOCK");
+    std::set<std::string> stalled;
+    for (const auto& [keys, worker, unread_bytes, clock, waits_for] : workers.ranges) {
         rows.push_back(
             {server::spell_keys(keys), worker.empty() ? "(unassigned)" : worker, std::to_string(unread_bytes)});
-    return format_table(rows);
+        if (has_clocks) rows.back().push_back(clock ? telemetry::utc_text(clock->time_since_epoch().count()) : "-");
+        for (const StreamName& stream : waits_for) stalled.insert(stream.to_string());
+    }
+    if (stalled.empty()) return format_table(rows);
+    return format_table(rows) + "\n\nevents and timers wait for " +
+           join(std::vector<std::string>{stalled.begin(), stalled.end()}, ", ") + ", which a worker cannot read";
 }
 
 }  // namespace

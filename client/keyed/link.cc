@@ -2,6 +2,7 @@
 #include "client/keyed/link.h"
 
 #include "client/control/call_into.h"
+#include "common/runtime/mutant.h"
 
 namespace millrace::client::keyed {
 
@@ -11,6 +12,7 @@ namespace {
 constexpr int kSyncsAtOnce = 4;
 constexpr std::chrono::seconds kSyncTries{2};
 constexpr std::chrono::milliseconds kLeavingPause{50};
+constexpr std::int64_t kClockJumpMs = 100;
 
 }  // namespace
 
@@ -60,11 +62,17 @@ Task<void> Link::run() {
 Task<void> Link::call(records::WorkerSync request) {
     const CallTimeouts timeouts{std::min<std::chrono::nanoseconds>(kSyncTries, client_.timeouts.connect), kSyncTries};
     retry_.trying();
+    const std::int64_t own_offset = wall_ms() - monotonic_ms();
     Result<records::WorkerOrders> reply = co_await ask(client_.controller, proto::kSyncWorkerMethod, request, timeouts);
     --calls_;
     returned_ = std::max(returned_, request.sequence());
     if (reply) {
         retry_.worked();
+        if (reply->wall_ms() != 0) {
+            own_offset_ = own_offset;
+            controller_offset_ = reply->wall_ms() - monotonic_ms();
+            controller_lead_ = std::max<std::int64_t>(0, reply->wall_ms() - wall_ms());
+        }
         take_reply(request, std::move(*reply));
     } else if (request.sequence() > accepted_) {
         const std::string group = "reader group " + request.scope() + "/" + request.group();
@@ -102,7 +110,7 @@ void Link::take_reply(const records::WorkerSync& request, records::WorkerOrders 
         if (order.start().empty() || range == record.ranges().end() || ranges_.contains(order.id())) continue;
         const auto status = ranges_[order.id()] =
             std::make_shared<RangeStatus>(order.id(), client_.runtime.clock.now());
-        grants.push_back({*range, proto::to_places(order.start()), status});
+        grants.push_back({*range, proto::to_places(order.start()), order.timers(), status});
         order.clear_start();
     }
     const bool is_new = reply.stamp() != latest_.reply.stamp() || !grants.empty();
@@ -144,6 +152,21 @@ void Link::hurry() {
         self->changed_.notify_all();
     });
 }
+
+std::int64_t Link::monotonic_ms() const {
+    return std::chrono::floor<std::chrono::milliseconds>(client_.runtime.clock.now().time_since_epoch()).count();
+}
+
+std::int64_t Link::earlier_wall() {
+    const std::int64_t now = monotonic_ms();
+    const std::int64_t wall = wall_ms();
+    if (MR_MUTANT("workers.trust_own_clock")) return wall;
+    if (std::abs(wall - now - own_offset_) <= kClockJumpMs) return std::min(wall, now + controller_offset_);
+    hurry();
+    return 0;
+}
+
+std::int64_t Link::later_wall() const { return wall_ms() + controller_lead_.load(std::memory_order_relaxed); }
 
 void Link::set_routing(records::WorkersRouting routing) {
     if (latest_.routing && latest_.routing->SerializeAsString() == routing.SerializeAsString()) return;

@@ -18,6 +18,7 @@ using SharedRecord = std::shared_ptr<const records::WorkersRecord>;
 struct Grant {
     records::RangeRecord range;
     proto::PlacesByStream start;
+    records::RangeTimers timers;
     std::shared_ptr<RangeStatus> status;
 };
 
@@ -49,8 +50,14 @@ public:
     void note_settled(const records::WorkersRecord& record);
     const SharedRecord& record() const { return latest_.record; }
     std::uint64_t worker() const { return identity_.worker(); }
+    // The earlier of the worker's and the controller's wall clock, in ms since 1970. Returns 0 and asks the controller
+    // if the worker's clock has jumped since the last reply.
+    std::int64_t earlier_wall();
 
     // ---- Any thread ----
+
+    // The later of the two clocks.
+    std::int64_t later_wall() const;
 
     struct News {
         std::shared_ptr<const Orders> orders;
@@ -63,6 +70,8 @@ public:
     void hurry();
 
 private:
+    std::int64_t monotonic_ms() const;
+    std::int64_t wall_ms() const { return client_.runtime.clock.wall_now().time_since_epoch().count(); }
     Task<void> run();
     Task<void> call(records::WorkerSync request);
     void take_reply(const records::WorkerSync& request, records::WorkerOrders reply);
@@ -83,10 +92,14 @@ private:
     bool has_failed_ = false;
     Retry retry_ = client_.segment_retry(false);
     MonotonicTime retry_at_ = MonotonicTime::min();
+    // Both wall clocks less the monotonic one, at the last good call.
+    std::int64_t own_offset_ = 0;
+    std::int64_t controller_offset_ = 0;
     Signal changed_;
     Gate gate_;
 
     std::atomic<bool> has_news_ = false;
+    std::atomic<std::int64_t> controller_lead_ = 0;
     Mutex mutex_;
     News news_ MR_GUARDED_BY(mutex_);
     std::optional<Error> failure_ MR_GUARDED_BY(mutex_);

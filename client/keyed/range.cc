@@ -24,8 +24,6 @@ constexpr std::chrono::milliseconds kStepTime{10};
 // Reading the clock would cost as much as a cheap `key`.
 constexpr std::size_t kKeysBetweenLooks = 16;
 constexpr std::size_t kShownKeyBytes = 100;
-// A cached key or an output takes this much memory beside its text.
-constexpr std::size_t kCachedOverheadBytes = 160;
 constexpr std::size_t kReadAheadBytes = 16 * 1024 * 1024;
 
 constexpr std::size_t kSampledPositions = 10'000;
@@ -33,7 +31,7 @@ constexpr std::size_t kSampledPositions = 10'000;
 constexpr std::size_t kBorderCount = 240;
 constexpr std::chrono::milliseconds kBordersEvery{500};
 
-std::size_t state_bytes(const std::optional<std::string>& state) { return state ? state->size() : 0; }
+EventTime to_time(std::int64_t ms) { return EventTime{std::chrono::milliseconds{ms}}; }
 
 // Binary keys and control characters would garble a log.
 std::string shown_key(std::string_view key) {
@@ -56,33 +54,28 @@ std::shared_ptr<RangeFeed> new_feed(Workplace& workplace, const records::Workers
 
 }  // namespace
 
-records::BookmarkRequest range_commit(const GroupName& group, const std::string& id,
-                                      const proto::PlacesByStream& position) {
-    records::BookmarkRequest request;
-    request.set_scope(group.scope);
-    request.set_name(group.group);
-    request.set_range(id);
-    request.set_places(proto::encode_places(position));
-    return request;
-}
-
 class Range::Context final : public KeyContext {
 public:
     Context(Range& range, KeyState& cached)
         : KeyContext{cached.key, cached.state, cached.hashed_name.empty() ? 0 : cached.key.size()}, range_{range} {}
 
-    Result<void> write(std::size_t output, std::string_view routing_key, std::string_view payload) override {
+    Result<void> write_record(std::size_t output, const EventRecord& record) override {
         const std::vector<Workplace::Writer>& writers = range_.workplace_.writers;
         if (output >= writers.size()) {
-            failure =
-                Error{ErrorCode::kInvalidArgument, "StateOptions::outputs has no stream at " + std::to_string(output)};
-            return *failure;
+            return failure.emplace(ErrorCode::kInvalidArgument,
+                                   "StateOptions::outputs has no stream at " + std::to_string(output));
         }
+        if (!writers[output].is_topic && needs_topic(record))
+            return failure.emplace(no_topic_error(range_.options_.outputs[output]));
+        const std::string_view key = record.key.value_or("");
+        const std::string_view payload = record.value.value_or("");
         if (payload.size() > kMaxEventBytes) return too_large_for_stream(payload.size());
-        if (writers[output].is_topic) MR_TRY_VOID(is_stored_whole({routing_key, payload}));
-        range_.outputs_.push_back({output, routing_key.size(), payload.size()});
-        range_.output_text_.append(routing_key).append(payload);
-        range_.output_bytes_ += kCachedOverheadBytes + routing_key.size() + payload.size();
+        if (writers[output].is_topic) MR_TRY_VOID(is_stored_whole(record));
+        EventRecord& copy = range_.outputs_.emplace_back(output, key.size(), payload.size(), record).record;
+        if (copy.key) copy.key = "";
+        if (copy.value) copy.value = "";
+        range_.output_text_.append(key).append(payload);
+        range_.output_bytes_ += kOverheadBytes + record_head_bytes(record) + payload.size();
         return ok();
     }
 
@@ -100,9 +93,18 @@ Range::Range(Workplace& workplace, const SharedRecord& record, const Grant& gran
       routing_{record->routing()},
       has_several_inputs_{record->inputs_size() > 1},
       status_{grant.status},
-      reader_{workplace.client, record, grant, new_feed(workplace, *record, grant)},
-      bookmark_{workplace.client, {workplace.group.scope, workplace.group.group}, proto::nonce_in(id_)} {
+      reader_{workplace.client,
+              workplace.options,
+              workplace.link,
+              record,
+              grant,
+              new_feed(workplace, *record, grant),
+              std::bind_front(&Range::time_for_merge, this)},
+      bookmark_{workplace.client, {workplace.group.scope, workplace.group.group}, proto::nonce_in(id_)},
+      stored_timers_{grant.timers} {
     if (layout) table_.emplace(workplace.client, *layout);
+    if (options_.on_timer || options_.expire_after.count() > 0)
+        timers_.emplace(table_.value(), grant.timers, options_.expire_after.count(), record->expires_since_ms());
 }
 
 void Range::follow(const Orders& orders) {
@@ -122,46 +124,97 @@ void Range::follow(const Orders& orders) {
 Result<void> Range::gather() {
     const MonotonicTime now = clock_.now();
     is_commit_due_ = is_commit_due_ || (commit_at_ && now >= *commit_at_);
-    if (has_waiting() || is_commit_due()) return ok();
+    if (has_waiting() || is_commit_due() || wants_scan_) return ok();
     gathered_.clear();
     next_ = 0;
-    reader_.begin_batch();
+    wall_ = workplace_.link->later_wall();
+    reader_.begin_batch(wall_);
+    if (std::exchange(had_events_, false) && gather_timers()) return ok();
     MR_TRY_VOID(take_events());
     find_states();
-    note_batch(now);
     if (reader_.take_move() || (!gathered_.empty() && !is_ending())) note_change(now);
+    had_events_ = has_waiting();
+    if (!had_events_) gather_timers();
+    note_batch(now);
     if (reader_.take_turn() && reader_.is_awaited()) is_commit_due_ = is_commit_awaited_ = true;
     std::optional<Error> error = reader_.take_error();
     if (error && error->is(ErrorCode::kTruncated)) return std::move(*error);
     // The events before a final error are committed first, or every worker would repeat them.
     if (error && !has_waiting() && !commit_at_) return std::move(*error);
     if (error && !has_waiting()) is_commit_due_ = true;
-    if (!has_waiting() && reader_.is_drained()) note_pause();
+    if (!has_waiting() && !wants_scan_ && reader_.is_drained()) note_pause();
     return ok();
 }
 
 std::string_view Range::key_of(const Gathered& one) const {
-    if (options_.key) return one.own_key;
+    if (options_.key || one.lane == nullptr) return one.own_key;
     return one.event.key ? std::string_view{*one.event.key} : std::string_view{};
+}
+
+std::int64_t Range::time_of(const Event& event) const {
+    if (!options_.time) return believed_time(event.timestamp_ms, wall_);
+    const std::optional<EventTime> time = options_.time(event);
+    return time ? believed_time(time->time_since_epoch().count(), wall_) : kNoTime;
+}
+
+std::int64_t Range::time_for_merge(const RangeLane& lane, const Event& event) {
+    timed_ = {&lane, &event};
+    const std::int64_t time = time_of(event);
+    timed_ = {};
+    return time;
+}
+
+// Returns whether timers need a step. REQUIRES: no event waits.
+bool Range::gather_timers() {
+    if (!reader_.has_clock() || is_ending()) return false;
+    reader_.pass_marks();
+    const RangeReader::Time time = reader_.time();
+    status_->edit([&time](records::RangeReport& report) { report.set_clock_ms(std::max(time.clock, time.merged)); });
+    if (!timers_) return false;
+    // The delay changes with each batch, but one scan for each round is enough.
+    const bool is_new = std::exchange(swept_wall_, time.wall) != time.wall || reader_.is_at_end();
+    due_until_ = is_new && time.wall != 0 ? time.clock : std::min(due_until_, time.clock);
+    wants_scan_ = timers_->needs_scan(due_until_);
+    if (!is_new || !options_.on_timer) return wants_scan_;
+    // A scan finds only committed timers.
+    for (KeyState* const key : timers_->changed()) {
+        if (key->times.timer == kNoTime || key->times.timer > due_until_) continue;
+        gathered_.push_back({.own_key = key->key, .cached = key, .time = due_until_});
+        if (waiting().size() == kGatheredMax) break;
+    }
+    return wants_scan_ || has_waiting();
+}
+
+Task<Result<void>> Range::scan() {
+    // The events have the next turn, also after a failure.
+    wants_scan_ = false;
+    MR_CO_TRY(std::vector<std::string> keys, co_await timers_->scan(due_until_, gathered_max_));
+    gathered_.clear();
+    next_ = 0;
+    for (std::string& key : keys) gathered_.push_back({.own_key = std::move(key), .time = due_until_});
+    find_states();
+    if (timers_->take_progress()) note_change(clock_.now());
+    co_return ok();
 }
 
 Result<void> Range::take_events() {
     const MonotonicTime end = clock_.now() + kStepTime;
     for (std::size_t bytes = 0; gathered_.size() < gathered_max_ && bytes < workplace_.memory_bytes / 8;) {
         Gathered& one = gathered_.emplace_back();
-        one.lane = reader_.take(one.event);
+        one.lane = reader_.take(one.event, one.time);
         if (one.lane == nullptr) {
             gathered_.pop_back();
             break;
         }
+        one.previous = one.lane->ahead.previous();
         running_ = &one;
+        is_timer_running_ = false;
         // Only the records of a topic have a timestamp, and only there does a missing key mean that the writer gave
         // none.
         if (!options_.key && !one.event.key && !one.event.timestamp_ms)
-            return about_event(one,
-                               {ErrorCode::kInvalidArgument, "a plain event has no key, so set StateOptions::key"});
+            return about(one, {ErrorCode::kInvalidArgument, "a plain event has no key, so set StateOptions::key"});
         if (options_.key) one.own_key = options_.key(one.event);
-        bytes += kCachedOverheadBytes + key_of(one).size();
+        bytes += kOverheadBytes + key_of(one).size();
         if (gathered_.size() % kKeysBetweenLooks == 0 && clock_.now() >= end) break;
     }
     return ok();
@@ -170,7 +223,7 @@ Result<void> Range::take_events() {
 KeyState* Range::cache(std::string_view key, double position) {
     auto cached = std::make_unique<KeyState>(KeyState{.key = std::string{key}, .position = position});
     cached->is_loaded = !table_;
-    cached_bytes_ += kCachedOverheadBytes + key.size();
+    cached_bytes_ += kOverheadBytes + key.size();
     const std::string_view name = cached->key;
     return states_.emplace(name, std::move(cached)).first->second.get();
 }
@@ -185,9 +238,10 @@ void Range::find_states() {
         const auto found = states_.find(key);
         one.cached = found == states_.end() ? nullptr : found->second.get();
         const double position = one.cached != nullptr ? one.cached->position : routing_.position_of(key);
-        const KeyRange& segment_keys = one.lane->start.keys;
+        const KeyRange segment_keys = one.lane != nullptr ? one.lane->start.keys : KeyRange{};
         // The key's range may not read this segment, so nobody passes the event.
-        if (!segment_keys.contains(position) && reader_.is_pruned(*one.lane) && !MR_MUTANT("workers.pass_misplaced")) {
+        if (!segment_keys.contains(position) && one.lane != nullptr && reader_.is_pruned(*one.lane) &&
+            !MR_MUTANT("workers.pass_misplaced")) {
             ending_ = records::RangeReport::MISPLACED;
             return;
         }
@@ -217,10 +271,10 @@ void Range::note_fit(bool fits, MonotonicTime now) {
 }
 
 void Range::note_batch(MonotonicTime now) {
-    const auto waited = status_->note_batch(now, !has_waiting(), reader_.is_drained());
+    const auto waited = status_->note_batch(now, !has_waiting(), reader_.is_drained() && !wants_scan_);
     // A batch may be all that has arrived, and yet take the handler seconds.
     const bool may_lag = waited >= proto::kBehindAfter / 2 || gathered_max_ < kGatheredMax;
-    if (!may_lag || now < next_borders_at_ || !has_waiting()) return;
+    if (!may_lag || now < next_borders_at_ || (!has_waiting() && !wants_scan_)) return;
     next_borders_at_ = now + kBordersEvery;
     std::vector<double> sorted = positions_;
     sorted.resize(std::min(sampled_, kSampledPositions));
@@ -230,6 +284,11 @@ void Range::note_batch(MonotonicTime now) {
         for (std::size_t i = 0; i < kBorderCount && !sorted.empty(); ++i)
             report.add_borders(sorted[i * sorted.size() / kBorderCount]);
     });
+}
+
+// A range with a clock is cut only for its load, and with cheap functions most of that is waiting for the table.
+void Range::note_wait(MonotonicTime began) {
+    if (reader_.has_clock()) status_->note_work(clock_.now() - began, 0);
 }
 
 // The range has handled all that it may read now.
@@ -266,9 +325,11 @@ Task<Result<void>> Range::load() {
         if (keys.size() == loaded_max_) break;
     }
     const std::size_t bytes_max = workplace_.memory_bytes / 4;
-    const Result<void> done = co_await table_->load(keys, bytes_max);
+    const MonotonicTime began = clock_.now();
+    const Result<void> done = co_await table_->load(keys, bytes_max, timers_.has_value());
+    note_wait(began);
     std::size_t bytes = 0;
-    for (const KeyState* key : keys) bytes += state_bytes(key->state);
+    for (const KeyState* key : keys) bytes += key->state_bytes();
     cached_bytes_ += bytes;
     const auto loaded = static_cast<std::size_t>(std::ranges::count_if(keys, &KeyState::is_loaded));
     loaded_max_ = std::clamp<std::size_t>(loaded * bytes_max / (bytes + 1), 1, kGatheredMax);
@@ -279,15 +340,21 @@ Result<void> Range::handle() {
     if (is_commit_due() || !has_waiting()) return ok();
     const MonotonicTime began = clock_.now();
     note_change(began);
+    wall_ = workplace_.link->later_wall();
     const MonotonicTime end = std::min(began + kStepTime, *commit_at_);
     MonotonicTime now = began;
     std::size_t handled = 0;
-    for (bool goes_on = true; goes_on && has_waiting(); ++next_) {
+    for (bool goes_on = true; goes_on && has_waiting();) {
         const Gathered& one = gathered_[next_];
-        if (one.cached == nullptr) continue;
+        if (one.cached == nullptr) {
+            ++next_;
+            continue;
+        }
         if (!one.cached->is_loaded) break;
         running_ = &one;
-        if (const Result<void> done = handle_one(one); !done) return about_event(one, done.error());
+        const Result<bool> is_done = handle_one(one);
+        if (!is_done) return about(one, is_done.error());
+        if (*is_done) ++next_;
         ++handled;
         now = clock_.now();
         is_commit_due_ = memory_used() > workplace_.memory_bytes;
@@ -301,124 +368,84 @@ Result<void> Range::handle() {
     return ok();
 }
 
-Result<void> Range::handle_one(const Gathered& one) {
+Result<bool> Range::handle_one(const Gathered& one) {
     KeyState& cached = *one.cached;
+    // A reset has kept the timers of an earlier program.
+    if (!options_.on_timer) cached.times.timer = kNoTime;
+    const bool is_due = cached.times.timer != kNoTime && cached.times.timer <= one.time;
+    is_timer_running_ = is_due && (one.lane == nullptr || !MR_MUTANT("workers.event_before_timer"));
+    if (is_timer_running_) {
+        MR_TRY_VOID(call(cached, nullptr, cached.times.timer));
+        return false;
+    }
+    if (one.lane == nullptr) {
+        if (!timers_->note_visit(cached, one.time)) return true;
+        const std::size_t before = cached.state_bytes();
+        cached.state.reset();
+        note_state(cached, true, before);
+        return true;
+    }
+    std::int64_t now = reader_.merges() ? one.time : time_of(one.event);
+    if (now == kNoTime) now = one.previous != kNoTime ? std::max(one.previous, due_until_) : wall_;
+    MR_TRY_VOID(call(cached, &one.event, now));
+    return true;
+}
+
+Result<void> Range::call(KeyState& cached, const Event* event, std::int64_t now) {
     const bool had_state = cached.state.has_value();
-    const std::size_t before = state_bytes(cached.state);
+    const std::size_t before = cached.state_bytes();
     Context context{*this, cached};
-    const Result<void> handled = options_.handle(one.event, context);
-    cached_bytes_ += state_bytes(cached.state) - before;
+    context.now = to_time(now);
+    if (event != nullptr && cached.times.timer != kNoTime) context.timer = to_time(cached.times.timer);
+    const Result<void> handled = event != nullptr ? options_.handle(*event, context) : options_.on_timer(context);
+    note_state(cached, had_state, before);
     MR_TRY_VOID(handled);
     if (context.failure) return *context.failure;
-    if (cached.state && !table_)
-        return Error{ErrorCode::kInvalidArgument, "the handler has set a state, but StateOptions::table is missing"};
+    const auto refusal = [](const char* what) { return Error{ErrorCode::kInvalidArgument, what}; };
+    if (cached.state && !table_) return refusal("the handler has set a state, but StateOptions::table is missing");
+    if (context.timer && !options_.on_timer)
+        return refusal("the handler has set a timer, but StateOptions::on_timer is missing");
+    if (context.timer && event == nullptr && *context.timer <= to_time(now))
+        return refusal("on_timer has set a timer that is not later than the one that has fired");
     // A batch that the table refuses after the commit would stop every recovery.
-    if (cached.state) MR_TRY_VOID(context.check_state_size(cached.state->size()));
-    if ((had_state || cached.state) && !std::exchange(cached.is_changed, true)) changed_.push_back(&cached);
+    if (cached.state || context.timer) MR_TRY_VOID(context.check_state_size(cached.state_bytes()));
+    const std::int64_t timer =
+        context.timer ? std::max(context.timer->time_since_epoch().count(), kNoTime + 1) : kNoTime;
+    if (timers_) timers_->note_use(cached, timer, wall_);
     return ok();
 }
 
-Error Range::about_event(const Gathered& one, const Error& error) const {
-    const std::string place = spell_segment(one.event.segment) + "@" + std::to_string(one.event.offset);
-    const std::string stream = one.lane->stream.to_string();
-    const std::string key = one.cached != nullptr ? ", with the key " + shown_key(one.cached->key) : "";
+void Range::note_state(KeyState& cached, bool had_state, std::size_t bytes_before) {
+    cached_bytes_ += cached.state_bytes() - bytes_before;
+    if ((had_state || cached.state) && !std::exchange(cached.is_changed, true)) changed_.push_back(&cached);
+}
+
+// ---- Errors ----
+
+Error Range::about_event(const RangeLane& lane, const Event& event, const KeyState* cached, const Error& error) const {
+    const std::string place = spell_segment(event.segment) + "@" + std::to_string(event.offset);
+    const std::string stream = lane.stream.to_string();
+    const std::string key = cached != nullptr ? ", with the key " + shown_key(cached->key) : "";
     const std::string detail = error.detail() + ". The event is " + place + " of " + stream + key +
                                ". To go on without it, run `millrace group skip " + workplace_.group.to_string() + " " +
                                place + (has_several_inputs_ ? " --stream " + stream : "") + "`";
     return Error{error.code(), detail, error.fate()}.because(error.reason());
 }
 
+Error Range::about(const Gathered& one, const Error& error) const {
+    if (one.lane != nullptr && !is_timer_running_) return about_event(*one.lane, one.event, one.cached, error);
+    const std::string_view key = key_of(one);
+    const std::string detail = error.detail() + ". The timer is that of the key " + shown_key(key) +
+                               ". To go on without it and its state, run `millrace group erase-key " +
+                               workplace_.group.to_string() +
+                               (key.empty() ? " ''" : " --hex " + to_hex(as_bytes(key))) + "`";
+    return Error{error.code(), detail, error.fate()}.because(error.reason());
+}
+
 Error Range::about_running_event(const Error& error) const {
+    if (const auto [lane, event] = timed_; event != nullptr) return about_event(*lane, *event, nullptr, error);
     const auto is_running = [this](const Gathered& one) { return &one == running_; };
-    return std::ranges::any_of(gathered_, is_running) ? about_event(*running_, error) : error;
-}
-
-// ---- Committing ----
-
-Task<Result<void>> Range::write_outputs(TransactionCores& transactions) {
-    std::vector<WriterCore*> events(workplace_.writers.size());
-    std::string_view text = output_text_;
-    for (const auto& [stream, key_bytes, payload_bytes] : outputs_) {
-        if (events[stream] == nullptr) {
-            MR_CO_TRY(auto transaction, co_await workplace_.writers[stream].transactions->begin());
-            events[stream] = transaction->events().get();
-            transactions.push_back(std::move(transaction));
-        }
-        MR_CO_TRY_VOID(
-            events[stream]->write_record({text.substr(0, key_bytes), text.substr(key_bytes, payload_bytes)}, {}));
-        text.remove_prefix(key_bytes + payload_bytes);
-    }
-    co_return ok();
-}
-
-Task<Result<void>> Range::store(TransactionCores& transactions) {
-    proto::PlacesByStream position = reader_.position();
-    std::set<const RangeLane*> unfinished;
-    for (const Gathered& one : waiting()) {
-        if (unfinished.insert(one.lane).second && !MR_MUTANT("state.commit_waiting_events"))
-            position.at(one.lane->stream).at(one.event.segment).offset = one.event.offset;
-    }
-    MR_CO_TRY_VOID(co_await write_outputs(transactions));
-    if (table_) MR_CO_TRY_VOID(co_await table_->stage(changed_, id_, bookmark_.number()));
-    MR_CO_TRY_VOID(co_await bookmark_.submit(transactions, range_commit(workplace_.group, id_, position)));
-    if (table_) MR_CO_TRY_VOID(co_await table_->apply());
-    co_return ok();
-}
-
-Task<Result<void>> Range::commit() {
-    if (commit_at_) {
-        TransactionCores transactions;
-        const Result<void> done = co_await store(transactions);
-        for (const auto& transaction : transactions) {
-            // An open transaction would delay changes of its stream until its lease ends. A committed one refuses this.
-            if (!done) (void)co_await transaction->abort();
-            co_await transaction->close();
-        }
-        MR_CO_TRY_VOID(done);
-        clock_.cancel(alarm_);
-    }
-    commit_at_.reset();
-    is_commit_due_ = false;
-    if (is_ending()) {
-        if (table_) co_await table_->remove_slots();
-        co_return ok();
-    }
-    if (std::exchange(is_commit_awaited_, false) || meeting_ != 0) workplace_.link->hurry();
-    for (KeyState* cached : changed_) cached->is_changed = false;
-    changed_.clear();
-    outputs_.clear();
-    output_text_.clear();
-    output_bytes_ = 0;
-    if (cached_bytes_ > workplace_.memory_bytes / 4 * 3) evict();
-    co_return ok();
-}
-
-// The changes up to the next commit get half of the memory. REQUIRES: no state is changed.
-void Range::evict() {
-    std::vector<std::pair<Gathered*, double>> own;
-    for (Gathered& one : waiting()) {
-        if (one.cached != nullptr) own.emplace_back(&one, one.cached->position);
-    }
-    const double share = 1 - static_cast<double>(workplace_.memory_bytes) / 2 / static_cast<double>(cached_bytes_);
-    double due = 0;
-    erase_if(states_, [&](const States::value_type& entry) {
-        if ((due += share) < 1) return false;
-        due -= 1;
-        cached_bytes_ -= kCachedOverheadBytes + entry.first.size() + state_bytes(entry.second->state);
-        return true;
-    });
-    for (const auto& [one, position] : own) {
-        const auto found = states_.find(key_of(*one));
-        one->cached = found != states_.end() ? found->second.get() : cache(key_of(*one), position);
-    }
-}
-
-Task<void> Range::stop() {
-    end();
-    if (commit_at_) clock_.cancel(alarm_);
-    status_->end(ending_);
-    workplace_.link->hurry();
-    co_await reader_.stop();
+    return std::ranges::any_of(gathered_, is_running) ? about(*running_, error) : error;
 }
 
 }  // namespace millrace::client::keyed

@@ -2,6 +2,9 @@
 #include "client/keyed/range_feed.h"
 
 #include "client/group/lost_streams.h"
+#include "client/streams/segment_questions.h"
+#include "common/runtime/backoff.h"
+#include "common/runtime/mutant.h"
 
 namespace millrace::client::keyed {
 
@@ -12,6 +15,9 @@ constexpr std::chrono::milliseconds kPauseForEachSharer{10};
 constexpr std::chrono::milliseconds kSharersPauseMax{200};
 // A smaller reply has reached the tail, because every read asks for twice as much.
 constexpr std::size_t kTailReplyBytes = 2 * 1024;
+// Under a steady load, the events of this time share a round.
+constexpr std::chrono::milliseconds kRoundPause{2};
+constexpr std::chrono::milliseconds kRoundRetryMax{500};
 
 }  // namespace
 
@@ -22,6 +28,7 @@ void RangeFeed::start(std::vector<std::shared_ptr<RangeLane>> lanes) {
             self->running_.emplace(std::pair{lane->input, lane->segment}, lane.get());
             self->gate_.spawn(self->client_.runtime.executor, [feed = self.get(), lane] { return feed->run(lane); });
         }
+        self->want_round_after(self->round_);
     });
 }
 
@@ -41,7 +48,7 @@ Task<void> RangeFeed::run(std::shared_ptr<RangeLane> lane) {
 
 Task<Result<bool>> RangeFeed::fetch_all(std::shared_ptr<RangeLane> lane) {
     Clock& clock = client_.runtime.clock;
-    SegmentFetcher fetcher{context_, lane->stream, lane->segment, lane->start.offset, lane->until};
+    SegmentFetcher fetcher{context_, lane->stream, lane->segment, lane->start.offset, lane->until, lane->filter};
     const auto pause = std::min<std::chrono::milliseconds>(kPauseForEachSharer * (lane->sharers - 1), kSharersPauseMax);
     while (!fetcher.at_until() && !gate_.closed()) {
         const std::size_t share = read_ahead_share(memory_bytes_, running_.size());
@@ -53,7 +60,8 @@ Task<Result<bool>> RangeFeed::fetch_all(std::shared_ptr<RangeLane> lane) {
         MR_CO_TRY(SegmentFetcher::Fetched fetched, co_await fetcher.fetch(share));
         counts_.retries += context_.retries() - counted_retries_;
         counted_retries_ = context_.retries();
-        for (Bytes& events : fetched.runs) push(lane, std::move(events));
+        lane->received = fetcher.received();
+        for (Bytes& events : fetched.runs) push(lane, RangeLane::Run{std::move(events), round_});
         fetched.excuse(lane->partition_starts);
         if (fetched.truncated || fetched.passes_gap)
             push(lane, RangeLane::Gap{fetched.truncated, std::min(fetcher.position(), lane->until)});
@@ -85,6 +93,82 @@ Task<Result<RangeLane::End>> RangeFeed::find_successors(std::shared_ptr<RangeLan
     co_return end;
 }
 
+void RangeFeed::measure(std::shared_ptr<Link> link, std::vector<StreamName> inputs, std::chrono::milliseconds period) {
+    post(client_.runtime.executor, [self = shared_from_this(), link = std::move(link), inputs = std::move(inputs),
+                                    period] {
+        for (std::size_t i = 0; i < inputs.size(); ++i) {
+            self->gate_.spawn(self->client_.runtime.executor, [feed = self.get(), link, i, stream = inputs[i], period] {
+                return feed->keep_measuring(link, i, stream, period);
+            });
+        }
+    });
+}
+
+void RangeFeed::want_round_after(std::uint64_t round) {
+    for (std::uint64_t wanted = wanted_round_; wanted <= round;) {
+        if (!wanted_round_.compare_exchange_weak(wanted, round + 1)) continue;
+        return post(client_.runtime.executor, [self = shared_from_this()] { self->round_wanted_.notify_all(); });
+    }
+}
+
+Task<void> RangeFeed::keep_measuring(std::shared_ptr<Link> link, std::size_t input, StreamName stream,
+                                     std::chrono::milliseconds period) {
+    Clock& clock = client_.runtime.clock;
+    Backoff backoff{kRoundPause, kRoundRetryMax};
+    while (!gate_.closed()) {
+        const MonotonicTime began = clock.now();
+        const RangeLane::Mark begun{++round_, link->earlier_wall()};
+        const bool has_answer = co_await measure_once(input, stream, begun);
+        const bool has_worked = has_answer && begun.wall != 0;
+        if (has_worked) backoff.reset();
+        const MonotonicTime earliest = clock.now() + backoff.next();
+        while (!gate_.closed()) {
+            const bool is_wanted = !has_worked || wanted_round_ > begun.round;
+            const MonotonicTime next = is_wanted ? earliest : std::max(earliest, began + period);
+            if (clock.now() >= next) break;
+            co_await round_wanted_.wait_until(clock, next);
+        }
+    }
+}
+
+Task<bool> RangeFeed::measure_once(std::size_t input, StreamName stream, RangeLane::Mark begun) {
+    std::vector<std::shared_ptr<RangeLane>> lanes;
+    std::vector<SegmentId> segments;
+    for (const auto& [name, lane] : running_) {
+        if (name.first != input) continue;
+        lanes.push_back(lane->shared_from_this());
+        segments.push_back(name.second);
+    }
+    Clock& clock = client_.runtime.clock;
+    status_->note_question(input, clock.now());
+    Retry retry = client_.segment_retry(true);
+    SegmentQuestions ask{clock, context_.pool(), retry};
+    const auto infos = co_await ask.infos(std::move(stream), std::move(segments));
+    if (!infos) co_return false;
+    bool is_stalled = false;
+    {
+        const MutexLock lock{mutex_};
+        for (std::size_t i = 0; i < lanes.size(); ++i) {
+            RangeLane& lane = *lanes[i];
+            // A store knows the length of a segment whose bytes it cannot get from long-term storage.
+            const bool is_behind = std::max(lane.received, lane.start.offset) < lane.measured.length && !lane.is_full;
+            if (std::exchange(lane.received_before, lane.received) == lane.received && is_behind) is_stalled = true;
+            // The writers of a sealed segment have moved on to its successors.
+            const Result<wire::StreamSegmentInfo>& info = (*infos)[i];
+            if (!info || (info->is_sealed && !MR_MUTANT("workers.trust_sealed_length"))) continue;
+            RangeLane::Mark mark{begun.round, begun.wall, info->write_offset, lane.measured.written};
+            // The store's clock may be slow, but new bytes came after the last round.
+            if (mark.length != lane.measured.length)
+                mark.written = std::max(info->last_modified_ms, lane.measured.wall);
+            arrivals_.marks.emplace_back(lanes[i], lane.measured = mark);
+        }
+        if (begun.wall != 0) arrivals_.latest = begun;
+    }
+    if (!is_stalled) status_->note_answer(input);
+    doorbell_->ring();
+    co_return true;
+}
+
 bool RangeFeed::has_room(RangeLane& lane, std::size_t bytes_max) {
     const MutexLock lock{mutex_};
     lane.is_full = lane.buffered_bytes >= bytes_max;
@@ -96,12 +180,12 @@ void RangeFeed::push(const std::shared_ptr<RangeLane>& lane, RangeLane::Item ite
     status_->note_arrival(client_.runtime.clock.now());
     {
         const MutexLock lock{mutex_};
-        if (const auto* run = std::get_if<Bytes>(&item)) {
-            lane->buffered_bytes += run->size();
-            buffered_bytes_ += run->size();
-            counts_.buffered_bytes += run->size();
+        if (const auto* run = std::get_if<RangeLane::Run>(&item)) {
+            lane->buffered_bytes += run->bytes.size();
+            buffered_bytes_ += run->bytes.size();
+            counts_.buffered_bytes += run->bytes.size();
         }
-        arrivals_.emplace_back(lane, std::move(item));
+        arrivals_.items.emplace_back(lane, std::move(item));
     }
     doorbell_->ring();
 }
@@ -111,17 +195,19 @@ RangeFeed::Arrivals RangeFeed::take_arrivals() {
     return std::exchange(arrivals_, {});
 }
 
-void RangeFeed::release(const std::shared_ptr<RangeLane>& lane, std::size_t bytes) {
+void RangeFeed::release(RangeLane& lane, std::size_t bytes) {
     const MutexLock lock{mutex_};
-    lane->buffered_bytes -= bytes;
+    lane.buffered_bytes -= bytes;
     buffered_bytes_ -= bytes;
     counts_.buffered_bytes -= bytes;
-    if (std::exchange(lane->is_full, false)) post(client_.runtime.executor, [lane] { lane->room.notify_all(); });
+    if (std::exchange(lane.is_full, false))
+        post(client_.runtime.executor, [own = lane.shared_from_this()] { own->room.notify_all(); });
 }
 
 Task<void> RangeFeed::stop() {
     gate_.shut();
     for (const auto& [name, lane] : running_) lane->room.notify_all();
+    round_wanted_.notify_all();
     co_await context_.stop();
     co_await gate_.close();
     const MutexLock lock{mutex_};

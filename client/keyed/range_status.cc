@@ -8,6 +8,7 @@ namespace {
 // A range whose events wait this long is not calm.
 constexpr std::chrono::milliseconds kNoticeableWait{500};
 constexpr std::chrono::seconds kLoadWindow{1};
+constexpr std::chrono::seconds kStalledAfter{2};
 
 std::int64_t ms_since(MonotonicTime then, MonotonicTime now) {
     return std::max<std::int64_t>(0, std::chrono::floor<std::chrono::milliseconds>(now - then).count());
@@ -54,6 +55,16 @@ void RangeStatus::set_fitting_since(std::optional<MonotonicTime> time) {
     fitting_since_ = time;
 }
 
+void RangeStatus::note_question(std::size_t input, MonotonicTime now) {
+    const MutexLock lock{mutex_};
+    unanswered_since_.try_emplace(input, now);
+}
+
+void RangeStatus::note_answer(std::size_t input) {
+    const MutexLock lock{mutex_};
+    unanswered_since_.erase(input);
+}
+
 records::RangeReport RangeStatus::report(MonotonicTime now) {
     const MutexLock lock{mutex_};
     if (now - window_since_ >= kLoadWindow) {
@@ -65,6 +76,9 @@ records::RangeReport RangeStatus::report(MonotonicTime now) {
     report.set_waited_ms(ms_since(waiting_since_.value_or(now), now));
     if (report.waited_ms() < kNoticeableWait.count()) report.set_calm_ms(ms_since(calm_since_, now));
     if (report.waited_ms() < proto::kBehindAfter.count()) report.clear_borders();
+    for (const auto& [input, since] : unanswered_since_) {
+        if (now - since >= kStalledAfter) report.add_stalled_inputs(static_cast<std::int32_t>(input));
+    }
     if (blocked_since_) report.set_blocked_ms(ms_since(*blocked_since_, now));
     if (fitting_since_)
         report.set_fitted_ms(ms_since(*fitting_since_, now));

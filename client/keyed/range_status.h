@@ -4,6 +4,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <optional>
 #include <vector>
 
@@ -29,6 +30,10 @@ public:
     void set_blocked_since(std::optional<MonotonicTime> time);
     void set_fitting_since(std::optional<MonotonicTime> time);
 
+    // The range begins to wait for the input's stores, or has heard from them.
+    void note_question(std::size_t input, MonotonicTime now);
+    void note_answer(std::size_t input);
+
     records::RangeReport report(MonotonicTime now);
 
 private:
@@ -37,6 +42,7 @@ private:
     std::optional<MonotonicTime> waiting_since_ MR_GUARDED_BY(mutex_);
     std::optional<MonotonicTime> blocked_since_ MR_GUARDED_BY(mutex_);
     std::optional<MonotonicTime> fitting_since_ MR_GUARDED_BY(mutex_);
+    std::map<std::size_t, MonotonicTime> unanswered_since_ MR_GUARDED_BY(mutex_);  // by input
     MonotonicTime calm_since_ MR_GUARDED_BY(mutex_);
     // The handler's work since the last measurement.
     MonotonicTime window_since_ MR_GUARDED_BY(mutex_);

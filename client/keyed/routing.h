@@ -21,6 +21,8 @@ public:
     double position_of(std::string_view key) const {
         return is_topic_ ? topic_.position_of(as_bytes(key)) : routing_position(key);
     }
+    // Null unless a store can compute the positions of a topic's records.
+    const KeyRouting* of_topic() const { return is_topic_ ? &topic_ : nullptr; }
     bool operator==(const Routing& other) const {
         return is_topic_ == other.is_topic_ && topic_.partitions == other.topic_.partitions;
     }

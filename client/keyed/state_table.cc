@@ -5,8 +5,8 @@
 #include <array>
 #include <utility>
 
-#include "client/keyed/state_rows.h"
 #include "client/table/calls.h"
+#include "client/table/iterator.h"
 #include "common/base/binary.h"
 #include "common/runtime/at_once.h"
 #include "common/runtime/mutant.h"
@@ -101,52 +101,74 @@ std::size_t StateTable::partition_of(const std::string& key) {
     return table_.layout().partition_of(padded_);
 }
 
-Task<Result<void>> StateTable::load(std::vector<KeyState*> keys, std::size_t bytes_max) {
-    std::map<std::size_t, std::vector<KeyState*>> by_partition;
-    for (KeyState* one : keys) {
-        one->hashed_name = hashed_row_name(one->key, table_.layout().config.primary_key_bytes);
-        by_partition[partition_of(one->row_name())].push_back(one);
+Task<Result<void>> StateTable::read(const Reading& reading) {
+    std::map<SegmentId, std::vector<std::size_t>> by_partition;
+    for (std::size_t i = 0; i < reading.names.size(); ++i) by_partition[reading.names[i].first].push_back(i);
+    std::vector<std::span<const std::size_t>> requests;
+    for (const auto& [partition, indexes] : by_partition) {
+        for (std::span rest{indexes}; !rest.empty(); rest = rest.subspan(requests.back().size()))
+            requests.push_back(rest.first(std::min(rest.size(), kMaxTableBatchKeys)));
     }
-    std::vector<std::pair<SegmentId, std::span<KeyState* const>>> requests;
-    for (const auto& [partition, states] : by_partition) {
-        for (std::span rest{states}; !rest.empty(); rest = rest.subspan(requests.back().second.size()))
-            requests.emplace_back(table_.layout().partitions[partition].id,
-                                  rest.first(std::min(rest.size(), kMaxTableBatchKeys)));
-    }
-    Load load{keys.front(), bytes_max};
-    const auto load_one = [&](std::size_t i) { return load_from(requests[i].first, requests[i].second, load); };
-    co_return co_await for_each_at_once(client_.runtime.executor, requests.size(), load_one, kStateRequestsAtOnce);
+    const auto read_one = [&](std::size_t i) { return read_some(reading, requests[i]); };
+    co_return co_await for_each_at_once(client_.runtime.executor, requests.size(), read_one, kStateRequestsAtOnce);
 }
 
-Task<Result<void>> StateTable::load_from(SegmentId partition, std::span<KeyState* const> states, Load& load) {
-    if (!load.wants(states.front())) co_return ok();
+Task<Result<void>> StateTable::read_some(const Reading& reading, std::span<const std::size_t> indexes) {
+    if (!reading.wants(indexes.front())) co_return ok();
     std::vector<StagedBatch::Row> wanted;
-    for (const KeyState* one : states) wanted.push_back({one->row_name(), {}});
+    for (const std::size_t index : indexes) wanted.push_back({reading.names[index].second, {}});
     table::Batch batch;
     add_entries(wanted, table_.layout().key_bytes(), batch);
     std::vector<wire::TableKey> keys;
     for (wire::TableEntry& entry : batch.entries) keys.push_back(std::move(entry.key));
-    auto rows = co_await table_.get_all(partition, std::move(keys));
-    // The states are too large for one reply.
-    if (!rows && rows.error().is(ErrorCode::kInvalidArgument) && states.size() > 1) {
-        MR_CO_TRY_VOID(co_await load_from(partition, states.first(states.size() / 2), load));
-        co_return co_await load_from(partition, states.subspan(states.size() / 2), load);
+    auto rows = co_await table_.get_all(reading.names[indexes.front()].first, std::move(keys));
+    // The values are too large for one reply.
+    if (!rows && rows.error().is(ErrorCode::kInvalidArgument) && indexes.size() > 1) {
+        MR_CO_TRY_VOID(co_await read_some(reading, indexes.first(indexes.size() / 2)));
+        co_return co_await read_some(reading, indexes.subspan(indexes.size() / 2));
     }
     if (!rows) co_return rows.error();
-    for (std::size_t i = 0; i < states.size() && load.wants(states[i]); ++i) {
-        KeyState& one = *states[i];
-        if (std::optional<TableEntry>& row = (*rows)[i]) {
-            load.room -= std::min(load.room, row->value.size());
-            if (!one.hashed_name.empty()) {
-                Result<std::string> state = decode_hashed_row(one.key, row->value);
-                if (!state) co_return std::move(state).error().while_doing("reading " + table_.subject());
-                row->value = std::move(*state);
-            }
-            one.state = std::move(row->value);
-        }
-        one.is_loaded = true;
+    for (std::size_t i = 0; i < indexes.size() && reading.wants(indexes[i]); ++i) {
+        Result<void> taken = reading.take(indexes[i], (*rows)[i]);
+        if (!taken) co_return std::move(taken).error().while_doing("reading " + table_.subject());
     }
     co_return ok();
+}
+
+Task<Result<void>> StateTable::load_timers(const std::vector<KeyState*>& keys) {
+    std::deque<std::string> names;
+    Reading reading;
+    for (KeyState* one : keys) {
+        one->hash = hash_of_key(one->key);
+        const std::string& name = names.emplace_back(timer_row_name(one->hash));
+        reading.names.emplace_back(segment_of(name), name);
+    }
+    reading.take = [&keys](std::size_t i, std::optional<TableEntry>& row) -> Result<void> {
+        MR_TRY(keys[i]->times, row ? decode_timer_row(row->value) : Result<KeyTimes>{KeyTimes{}});
+        return ok();
+    };
+    co_return co_await read(reading);
+}
+
+Task<Result<void>> StateTable::load(std::vector<KeyState*> keys, std::size_t bytes_max, bool with_timers) {
+    if (with_timers) MR_CO_TRY_VOID(co_await load_timers(keys));
+    Reading reading;
+    for (KeyState* one : keys) {
+        one->hashed_name = hashed_row_name(one->key, table_.layout().config.primary_key_bytes);
+        reading.names.emplace_back(segment_of(one->row_name()), one->row_name());
+    }
+    reading.wants = [&bytes_max](std::size_t i) { return bytes_max > 0 || i == 0; };
+    reading.take = [&](std::size_t i, std::optional<TableEntry>& row) -> Result<void> {
+        KeyState& one = *keys[i];
+        if (row) bytes_max -= std::min(bytes_max, row->value.size());
+        if (row && !one.hashed_name.empty()) {
+            MR_TRY(row->value, decode_hashed_row(one.key, row->value));
+        }
+        if (row) one.state = std::move(row->value);
+        one.is_loaded = true;
+        return ok();
+    };
+    co_return co_await read(reading);
 }
 
 void StateTable::prepare(const std::vector<KeyState*>& changes, std::uint64_t number) {
@@ -162,6 +184,8 @@ void StateTable::prepare(const std::vector<KeyState*>& changes, std::uint64_t nu
         if (one.state && !one.hashed_name.empty()) value = encoded_.emplace_back(encode_hashed_row(one.key, value));
         groups[{partition_of(one.row_name()), !one.state}].push_back({one.row_name(), value});
     }
+    for (const auto& [name, value] : timer_rows_)
+        groups[{partition_of(name), !value}].push_back({name, value ? std::string_view{*value} : ""});
     jobs_.clear();
     for (auto& [group, rows] : groups) {
         // The server's local store inserts sorted keys several times faster.
@@ -179,9 +203,10 @@ void StateTable::prepare(const std::vector<KeyState*>& changes, std::uint64_t nu
     }
 }
 
-Task<Result<void>> StateTable::stage(const std::vector<KeyState*>& changes, std::string range_id,
-                                     std::uint64_t number) {
+Task<Result<void>> StateTable::stage(const std::vector<KeyState*>& changes, std::vector<RowChange> timer_rows,
+                                     std::string range_id, std::uint64_t number) {
     const table::Layout& layout = table_.layout();
+    timer_rows_ = std::move(timer_rows);
     prepare(changes, number);
     std::vector<std::uint32_t> used(layout.partitions.size());
     for (Job& job : jobs_) {
@@ -207,6 +232,7 @@ Task<Result<void>> StateTable::stage(const std::vector<KeyState*>& changes, std:
 Task<Result<void>> StateTable::apply() {
     std::vector<Job> jobs = std::exchange(jobs_, {});
     const std::deque<std::string> encoded = std::exchange(encoded_, {});
+    const std::vector<RowChange> timer_rows = std::exchange(timer_rows_, {});
     if (jobs.empty()) co_return ok();
     MR_LOG_DEBUG("a commit of states is decided", {"batches", jobs.size()});
     const auto apply_one = [&](std::size_t i) -> Task<Result<void>> {
@@ -260,21 +286,18 @@ Task<void> StateTable::discard(std::vector<FoundSlot> slots) {
     (void)co_await for_each_at_once(client_.runtime.executor, batches.size(), remove_one, kStateRequestsAtOnce);
 }
 
-Task<Result<std::vector<FoundSlot>>> StateTable::list_slots(std::string_view prefix,
-                                                            std::function<bool(std::string_view)> wanted) {
+Task<Result<std::vector<FoundSlot>>> StateTable::list_slots(std::string_view prefix, bool keys_only) {
     MR_CO_TRY(std::vector<table::Span> spans, table_.layout().spans({.prefix = std::string{prefix}}));
     std::vector<FoundSlot> slots;
     const auto list = [&](std::size_t i) -> Task<Result<void>> {
         for (table::Span& span = spans[i];;) {
-            MR_CO_TRY(std::vector<TableEntry> page, co_await table_.page(span, kSlotsInPage, false));
+            MR_CO_TRY(std::vector<TableEntry> page, co_await table_.page(span, kSlotsInPage, keys_only));
             if (page.empty()) co_return ok();
             for (TableEntry& entry : page) {
                 span.from = entry.key.primary + entry.key.secondary;
-                if (!wanted || wanted(span.from))
-                    slots.push_back({span.partition, span.from, entry.version.number, std::move(entry.value)});
+                slots.push_back({span.partition, span.from, entry.version.number, std::move(entry.value)});
             }
-            // The next key of this length. The prefix ends the carry.
-            for (auto digit = span.from.rbegin(); (*digit = static_cast<char>(*digit + 1)) == 0;) ++digit;
+            span.from = table::key_after(span.from);
             if (span.from > span.to) co_return ok();
         }
     };
@@ -306,10 +329,19 @@ Task<Result<void>> StateTable::settle(const records::WorkersRecord& record, cons
         return found == ended.end() ? nullptr : found->second;
     };
     // A range that is newer than the record may be running.
-    const auto is_over = [&record](std::string_view key) {
-        return proto::has_outlived(record, range_of_slot(key)) || MR_MUTANT("workers.remove_running_slots");
+    const auto may_run = [&record](const FoundSlot& slot) {
+        return !proto::has_outlived(record, range_of_slot(slot.key)) && !MR_MUTANT("workers.remove_running_slots");
     };
-    MR_CO_TRY(std::vector<FoundSlot> slots, co_await list_slots(kSlotPrefix, is_over));
+    MR_CO_TRY(std::vector<FoundSlot> slots, co_await list_slots(kSlotPrefix, true));
+    std::erase_if(slots, may_run);
+    Reading reading;
+    for (const FoundSlot& slot : slots) reading.names.emplace_back(slot.partition, slot.key);
+    reading.take = [&slots](std::size_t i, std::optional<TableEntry>& row) {
+        if (row) slots[i].version = row->version.number;
+        if (row) slots[i].staged = std::move(row->value);
+        return ok();
+    };
+    MR_CO_TRY_VOID(co_await read(reading));
     const auto is_committed = [&](const FoundSlot& slot, const StagedBatch& batch) {
         return ended_of(slot) != nullptr && ended_of(slot)->decided() == batch.commit;
     };

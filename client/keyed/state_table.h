@@ -10,6 +10,7 @@
 #include <memory>
 
 #include "client/keyed/slot_format.h"
+#include "client/keyed/state_rows.h"
 #include "client/table/table_core.h"
 #include "proto/records/workers.pb.h"
 
@@ -22,9 +23,19 @@ struct KeyState {
     std::optional<std::string> state{};
     bool is_loaded = false;
     bool is_changed = false;
+    bool is_retimed = false;   // the next commit changes its timer row
+    bool has_come_up = false;  // a scan has passed its due row
+    KeyTimes times{};
     std::string hashed_name{};  // empty if the key names its row
+    KeyHash hash{};             // only if it was loaded with its timer
 
+    std::size_t state_bytes() const { return state ? state->size() : 0; }
     const std::string& row_name() const { return hashed_name.empty() ? key : hashed_name; }
+};
+
+struct RowChange {
+    std::string name;
+    std::optional<std::string> value;  // nothing removes the row
 };
 
 struct FoundSlot {
@@ -42,15 +53,21 @@ class StateTable {
 public:
     StateTable(ClientCore& client, table::Layout layout);
 
+    const table::Layout& layout() const { return table_.layout(); }
+    // Returns about `count` rows from the start of the span. The result is empty only if the span is.
+    Task<Result<std::vector<TableEntry>>> page(table::Span span, std::size_t count) {
+        return table_.page(std::move(span), static_cast<std::int32_t>(count), false);
+    }
     // Reads the states of these keys, and marks them as loaded. Once they have `bytes_max`, it leaves the rest out, but
     // never the first key.
-    Task<Result<void>> load(std::vector<KeyState*> keys, std::size_t bytes_max);
+    Task<Result<void>> load(std::vector<KeyState*> keys, std::size_t bytes_max, bool with_timers);
 
     // ---- The commits of one range ----
 
     // Stores all that an heir needs to complete the commit with this number, without any visible effect. The changes
     // must stay as they are until apply() has ended.
-    Task<Result<void>> stage(const std::vector<KeyState*>& changes, std::string range_id, std::uint64_t number);
+    Task<Result<void>> stage(const std::vector<KeyState*>& changes, std::vector<RowChange> timer_rows,
+                             std::string range_id, std::uint64_t number);
     // Follows the bookmark's commit.
     Task<Result<void>> apply();
     // After the last commit. An heir makes up for a failure.
@@ -60,9 +77,8 @@ public:
 
     // Completes the last commits of the record's ended ranges. It also removes the slots that fall to the `own` keys.
     Task<Result<void>> settle(const records::WorkersRecord& record, const std::vector<KeyRange>& own);
-    // Lists the slots whose keys have the prefix, and that are `wanted`.
-    Task<Result<std::vector<FoundSlot>>> list_slots(std::string_view prefix,
-                                                    std::function<bool(std::string_view key)> wanted = {});
+    // Lists the slots whose keys have the prefix.
+    Task<Result<std::vector<FoundSlot>>> list_slots(std::string_view prefix, bool keys_only = false);
     // Applies the batches that are committed, unless another worker does.
     using IsCommitted = std::function<bool(const FoundSlot&, const StagedBatch&)>;
     Task<Result<void>> complete(const std::vector<FoundSlot>& slots, IsCommitted is_committed);
@@ -82,15 +98,18 @@ private:
         StagedBatch batch;
         Slot* slot = nullptr;
     };
-    struct Load {
-        const KeyState* first = nullptr;
-        std::size_t room = 0;
-
-        bool wants(const KeyState* key) const { return room > 0 || key == first; }
+    // Many rows to read. Both functions get the index of a name.
+    struct Reading {
+        std::vector<std::pair<SegmentId, std::string_view>> names{};
+        std::function<Result<void>(std::size_t, std::optional<TableEntry>&)> take{};
+        std::function<bool(std::size_t)> wants = [](std::size_t) { return true; };
     };
 
     std::size_t partition_of(const std::string& key);
-    Task<Result<void>> load_from(SegmentId partition, std::span<KeyState* const> states, Load& load);
+    SegmentId segment_of(const std::string& key) { return layout().partitions[partition_of(key)].id; }
+    Task<Result<void>> read(const Reading& reading);
+    Task<Result<void>> read_some(const Reading& reading, std::span<const std::size_t> indexes);
+    Task<Result<void>> load_timers(const std::vector<KeyState*>& keys);
     // These change a slot together with `rows`, on the condition of its version.
     Task<Result<void>> put(Slot& slot, Bytes value, std::vector<StagedBatch::Row> rows = {});
     Task<Result<void>> remove(Slot& slot, std::vector<StagedBatch::Row> rows = {});
@@ -105,6 +124,7 @@ private:
     std::string padded_;                                           // scratch space
     std::vector<Job> jobs_;                                        // of the next commit
     std::deque<std::string> encoded_;                              // the values of its rows with hashed names
+    std::vector<RowChange> timer_rows_;                            // its other rows
     std::map<std::pair<std::size_t, std::uint32_t>, Slot> slots_;  // by partition and index
 };
 

@@ -81,7 +81,7 @@ private:
     // The worker is unusable afterwards, because the handler may have changed a state by half.
     void note_exception() {
         failure_ = core_->about_running_event(
-            {ErrorCode::kFailedPrecondition, "the worker's `key` or `handle` has thrown an exception"});
+            {ErrorCode::kFailedPrecondition, "a function of the worker has thrown an exception"});
         // The exception may end the program, so only the log can name the event.
         (void)block_on<void>(client_.home, [this]() -> Task<Result<void>> {
             MR_LOG_WARN("a worker has failed", {"reason", *failure_});
@@ -102,11 +102,15 @@ private:
             if (!found || *found == Outcome::kEndOfStream) return found;
             if (core_->has_moves()) {
                 MR_TRY_VOID(at_home(&WorkerCore::move_ranges));
-            } else if (*found == Outcome::kWorked) {
-                break;
-            } else if (const MonotonicTime now = clock.now(); now >= end || !core_->doorbell().wait(end - now)) {
-                return found;
+                continue;
             }
+            // Most scans find nothing, so they do not count as work.
+            if (core_->is_scan_due())
+                MR_TRY_VOID(at_home(&WorkerCore::scan));
+            else if (*found == Outcome::kWorked)
+                break;
+            if (const MonotonicTime now = clock.now(); now >= end || !core_->doorbell().wait(end - now))
+                return Outcome::kTimedOut;
         }
         if (core_->lacks_rows()) MR_TRY_VOID(at_home(&WorkerCore::load));
         if (const Result<void> handled = core_->handle(); !handled)

@@ -29,6 +29,10 @@ Result<void> check_state_options(const StateOptions& options) {
     };
     if (!options.handle) return refusal("handle is missing");
     if (options.table.table.empty() && !options.table.scope.empty()) return refusal("table has no name");
+    if (options.expire_after.count() < 0 || options.expire_after > std::chrono::years{100})
+        return refusal("expire_after can be 0 to 100 years");
+    if (options.table.table.empty() && (options.on_timer || options.expire_after.count() > 0))
+        return refusal("table is missing, but `on_timer` and `expire_after` need one");
     if (options.outputs.size() > kOutputsMax) return refusal("outputs has more than 64 streams");
     if (options.memory_bytes < kStateMemoryMin) return refusal("memory_bytes is below 64 KiB");
     if (options.commit_interval < group::Millis{10} || options.commit_interval > group::kTakeoverMax)
@@ -56,9 +60,11 @@ public:
         }
         MR_CO_TRY(records::WorkersRecord record,
                   co_await admit_worker(client_, workplace_.group, options.table, options.key_bytes));
-        workplace_.link = std::make_shared<Link>(
-            client_, worker_identity(workplace_.group, options.table, options.name, options.takeover_timeout),
-            std::move(record), workplace_.doorbell);
+        records::WorkerSync identity =
+            worker_identity(workplace_.group, options.table, options.name, options.takeover_timeout);
+        identity.set_has_timers(static_cast<bool>(options.on_timer));
+        identity.set_has_expiry(options.expire_after.count() > 0);
+        workplace_.link = std::make_shared<Link>(client_, std::move(identity), std::move(record), workplace_.doorbell);
         MR_CO_TRY_VOID(co_await link().start());
         gate_.spawn(client_.runtime.executor, [this] { return do_chores(); });
         co_return ok();
@@ -102,11 +108,14 @@ public:
 
     bool lacks_rows() const override { return current_ != nullptr && current_->lacks_rows(); }
 
-    Task<Result<void>> load() override {
-        const Result<void> loaded = co_await current_->load();
-        // A lost table and a damaged row fail so at once, and a retry would spin without a sign.
-        if (loaded || (can_pass(loaded.error()) && !loaded.error().is(ErrorCode::kInternal))) co_return ok();
-        co_return co_await confirm(loaded.error());
+    Task<Result<void>> load() override { return judge_read(current_->load()); }
+
+    bool is_scan_due() const override { return current_ != nullptr && current_->is_scan_due(); }
+
+    Task<Result<void>> scan() override {
+        const Result<void> done = co_await judge_read(current_->scan());
+        workplace_.doorbell->ring();
+        co_return done;
     }
 
     Result<void> handle() override { return current_ != nullptr ? current_->handle() : ok(); }
@@ -227,6 +236,13 @@ private:
         co_return error;
     }
 
+    Task<Result<void>> judge_read(Task<Result<void>> read) {
+        const Result<void> done = co_await std::move(read);
+        // A lost table and a damaged row fail so at once, and a retry would spin without a sign.
+        if (done || (can_pass(done.error()) && !done.error().is(ErrorCode::kInternal))) co_return ok();
+        co_return co_await confirm(done.error());
+    }
+
     // For a failure that has ended a range.
     Task<Result<void>> judge_failure(Error error, std::string id) {
         // A fence is the ordinary end of a range whose keys another worker needs.
@@ -256,7 +272,8 @@ private:
         for (; !gate_.closed(); co_await stopping_.wait_until(clock, clock.now() + kWorkerChoresEvery)) {
             const SharedRecord record = link().record();
             if (record->ranges(0).worker() != link().worker()) continue;
-            if (record->inputs_size() == 1 && !record->inputs(0).is_pruned() && clock.now() >= next_routing) {
+            if (record->inputs_size() == 1 && !record->inputs(0).is_pruned() && !proto::has_timer_rows(*record) &&
+                clock.now() >= next_routing) {
                 next_routing = clock.now() + kRoutingKept;
                 const auto routing = co_await fetch_routing(client_, proto::stream_of(record->inputs(0)));
                 if (routing) link().set_routing(*routing);

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // A worker with state for each key, as steps that work on any runtime (docs/internals/decisions/workers.md). Its driver
-// repeats them in this order: gather(); then move_ranges() if it has moves; otherwise load() if rows are missing,
-// handle(), and commit() if one is due. An error of any step ends the worker, except for kTruncated from gather().
-// Thread rule: one step at a time. The coroutines run on the client's executor, and the other steps on any thread.
-// Lifetime: leave() or stop() must have completed before destruction.
+// repeats them in this order: gather(); then move_ranges() if it has moves, or scan() if that is due; otherwise
+// load() if rows are missing, handle(), and commit() if one is due. An error of any step ends the worker, except for
+// kTruncated from gather(). Thread rule: one step at a time. The coroutines run on the client's executor, and the other
+// steps on any thread. Lifetime: leave() or stop() must have completed before destruction.
 #pragma once
 
 #include <memory>
@@ -25,6 +25,9 @@ public:
     // Whether it has got or lost a range.
     virtual bool has_moves() const = 0;
     virtual Task<Result<void>> move_ranges() = 0;
+    // Looks in the table for timers that are due, and rings the doorbell.
+    virtual bool is_scan_due() const = 0;
+    virtual Task<Result<void>> scan() = 0;
     virtual bool lacks_rows() const = 0;
     virtual Task<Result<void>> load() = 0;
     // Runs the handler until the step's time or the memory is used up, and leaves the other events waiting. After an

@@ -39,7 +39,7 @@ group::Offsets offsets_at(const proto::PositionList& position) {
     return offsets;
 }
 
-// Commits the removal of the key's row, as the range's worker would. Sets `had_state` before it tries.
+// Commits the removal of the key's rows, as the range's worker would. Sets `had_state` before it tries.
 Task<Result<void>> remove_state(ClientCore& client, GroupName group, SharedRecord record, Grant grant, std::string key,
                                 bool& had_state) {
     MR_CO_TRY(table::Layout layout, co_await fetch_state_layout(client, *record));
@@ -48,13 +48,15 @@ Task<Result<void>> remove_state(ClientCore& client, GroupName group, SharedRecor
     MR_CO_TRY_VOID(co_await table.settle(*record, own));
     KeyState row{.key = std::move(key)};
     const std::vector<KeyState*> rows{&row};
-    MR_CO_TRY_VOID(co_await table.load(rows, 0));
-    if (!row.state) co_return ok();
+    MR_CO_TRY_VOID(co_await table.load(rows, 0, true));
+    if (!row.state && row.times.due == kNoTime) co_return ok();
     had_state = true;
     row.state.reset();
+    std::vector<RowChange> timer_rows;
+    file_timer(row, kNoTime, timer_rows);
     BookmarkCore bookmark{client, {group.scope, group.group}, proto::nonce_in(grant.range.id())};
-    MR_CO_TRY_VOID(co_await table.stage(rows, grant.range.id(), bookmark.number()));
-    MR_CO_TRY_VOID(co_await bookmark.submit({}, range_commit(group, grant.range.id(), grant.start)));
+    MR_CO_TRY_VOID(co_await table.stage(rows, std::move(timer_rows), grant.range.id(), bookmark.number()));
+    MR_CO_TRY_VOID(co_await bookmark.submit({}, range_commit(group, grant.range.id(), grant.start, grant.timers)));
     co_return co_await table.apply();
 }
 
@@ -253,8 +255,32 @@ Task<Result<void>> WorkersAdmin::add_ranges(GroupDescription& description) const
         if (description.streams[index].unread_bytes > 0)
             MR_CO_TRY_VOID(co_await add_lag(description, index, workers.ranges));
     }
+    co_await add_clocks(workers.ranges);
     description.workers = std::move(workers);
     co_return ok();
+}
+
+// Only one controller has the workers' reports, and the description is useful without them.
+Task<void> WorkersAdmin::add_clocks(std::vector<GroupDescription::Range>& ranges) const {
+    const auto is_unassigned = [](const GroupDescription::Range& range) { return range.worker.empty(); };
+    if (std::ranges::any_of(record().inputs(), &records::WorkersInput::is_pruned) ||
+        std::ranges::all_of(ranges, is_unassigned))
+        co_return;
+    WorkersRequest request = request_about(group_, {});
+    request.set_with_reports(true);
+    ControllerClient& controller = client_->controller;
+    const auto reply = co_await ask(controller, proto::kDescribeWorkersMethod, request, controller.briefly());
+    if (!reply) co_return;
+    for (const records::RangeReport& report : reply->reports()) {
+        const auto found = std::ranges::find(record().ranges(), report.id(), &records::RangeRecord::id);
+        if (found == record().ranges().end()) continue;
+        GroupDescription::Range& range = ranges[static_cast<std::size_t>(found - record().ranges().begin())];
+        if (report.clock_ms() > 0) range.clock = EventTime{std::chrono::milliseconds{report.clock_ms()}};
+        for (const int input : report.stalled_inputs()) {
+            if (input >= 0 && input < record().inputs_size())
+                range.waits_for.push_back(proto::stream_of(record().inputs(input)));
+        }
+    }
 }
 
 Task<Result<void>> WorkersAdmin::add_lag(const GroupDescription& description, std::size_t index,

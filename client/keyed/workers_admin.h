@@ -71,6 +71,7 @@ private:
     Task<Result<records::WorkersReply>> send(records::WorkersRequest request) const;
     Task<Result<void>> add_lag(const GroupDescription& description, std::size_t index,
                                std::vector<GroupDescription::Range>& ranges) const;
+    Task<void> add_clocks(std::vector<GroupDescription::Range>& ranges) const;
     Task<Result<void>> check_not_ahead() const;
     // Returns the group's configuration from then on.
     Task<Result<group::Config>> close() const;

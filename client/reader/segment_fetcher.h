@@ -43,6 +43,8 @@ public:
     Task<Result<void>> back_off(Retry& retry, Error error, std::string doing);
     // Any thread.
     std::uint64_t retries() const { return retries_; }
+    // For other questions that stop() is to end.
+    SegmentPool& pool() { return pool_; }
     // Ends all calls with kClosed.
     Task<void> stop();
 

@@ -5,6 +5,7 @@
 
 #include "client/keyed/slot_format.h"
 #include "client/keyed/state_rows.h"
+#include "common/base/binary.h"
 #include "common/runtime/at_once.h"
 
 namespace millrace::client::table {
@@ -14,14 +15,8 @@ namespace {
 // A caller often wants only the first entries, so the pages of a partition begin small and double.
 constexpr std::int32_t kFirstPageEntries = 16;
 
-// REQUIRES: a greater key of this length exists.
-std::string key_after(std::string key) {
-    const std::size_t length = key.size();
-    key.resize(key.find_last_not_of('\xff') + 1);
-    key.back() = static_cast<char>(static_cast<unsigned char>(key.back()) + 1);
-    key.resize(length, '\0');
-    return key;
-}
+// Counting more timers than this would make a table's description slow.
+constexpr std::size_t kCountedTimersMax = 10'000;
 
 class MergingIterator final : public TableIterator {
 public:
@@ -111,6 +106,14 @@ private:
 
 }  // namespace
 
+std::string key_after(std::string key) {
+    const std::size_t length = key.size();
+    key.resize(key.find_last_not_of('\xff') + 1);
+    key.back() = static_cast<char>(static_cast<unsigned char>(key.back()) + 1);
+    key.resize(length, '\0');
+    return key;
+}
+
 Result<std::unique_ptr<TableIterator>> make_iterator(std::shared_ptr<TableCore> core, const TableScan& scan) {
     MR_TRY(auto spans, core->layout().spans(scan));
     return std::unique_ptr<TableIterator>{std::make_unique<MergingIterator>(std::move(core), std::move(spans), scan)};
@@ -132,11 +135,21 @@ Task<Result<std::vector<TableEntry>>> first_keys(std::shared_ptr<TableCore> core
 Task<Result<std::uint64_t>> count_entries(std::shared_ptr<TableCore> core) {
     MR_CO_TRY(const std::uint64_t rows, co_await core->size());
     if (!core->layout().shows_states()) co_return rows;
-    // The workers' own rows lie before the hashed ones.
-    MR_CO_TRY(auto spans, core->layout().rows().spans({.from = std::string{keyed::kReservedPrefix},
-                                                       .to = std::string{keyed::kHashedRowPrefix}}));
-    MR_CO_TRY(const auto hidden, co_await first_keys(core, std::move(spans), SIZE_MAX));
-    co_return rows - std::min<std::uint64_t>(rows, hidden.size());
+    // The slots and the rows of version 0.7 lie between the due rows and the hashed ones.
+    const Layout stored = core->layout().rows();
+    MR_CO_TRY(auto spans,
+              stored.spans({.from = std::string{keyed::kSlotPrefix}, .to = std::string{keyed::kHashedRowPrefix}}));
+    MR_CO_TRY(const auto slots, co_await first_keys(core, std::move(spans), SIZE_MAX));
+    MR_CO_TRY(spans, stored.spans({.prefix = std::string{keyed::kTimerRowPrefix}}));
+    MR_CO_TRY(const auto first, co_await first_keys(core, std::move(spans), kCountedTimersMax));
+    std::uint64_t timers = first.size();
+    if (first.size() == kCountedTimersMax) {
+        // Their names are hashes, so the last one tells which share of them has been counted.
+        const std::string_view hash = std::string_view{first.back().key.primary}.substr(keyed::kTimerRowPrefix.size());
+        timers = (timers << 32) / (BigEndianReader{as_bytes(hash)}.u32() + 1ULL);
+    }
+    // Each timer row has a due row.
+    co_return rows - std::min<std::uint64_t>(rows, slots.size() + 2 * timers);
 }
 
 }  // namespace millrace::client::table

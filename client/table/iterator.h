@@ -7,6 +7,9 @@
 
 namespace millrace::client::table {
 
+// The next key of the same length. REQUIRES: there is one.
+std::string key_after(std::string key);
+
 Result<std::unique_ptr<TableIterator>> make_iterator(std::shared_ptr<TableCore> core, const TableScan& scan);
 
 // Like Table::size(). Runs on the client's executor, as does the next function.

@@ -167,6 +167,8 @@ Task<Result<void>> restart_ranges(Context& context, Request request, StoredWorke
     next.set_reset_by(request.request());
     next.clear_doubt();
     next.clear_checkpoint();
+    next.clear_has_timers();
+    next.clear_expires_since_ms();
     records::WorkersTable& table = *next.mutable_table();
     // A recovery may have replaced the table, and has dropped its guard.
     const bool is_lost = record.doubt() == WorkersRecord::LOST_STATES;

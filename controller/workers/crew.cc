@@ -29,6 +29,13 @@ std::string spell_border(double position) {
 
 bool is_lost_race(const Result<void>& outcome) { return !outcome && outcome.error().is(ErrorCode::kVersionMismatch); }
 
+// A rebalance may have given the worker a range before the record has heard of its timers.
+bool is_ready_for(const records::WorkersRecord& record, const records::WorkerSync& worker) {
+    if (!worker.has_timers() && !worker.has_expiry()) return true;
+    return (record.has_timers() || !worker.has_timers()) && (record.expires_since_ms() != 0 || !worker.has_expiry()) &&
+           std::ranges::none_of(record.inputs(), &records::WorkersInput::is_pruned);
+}
+
 // The segments that no range has begun, although all have finished their predecessors.
 proto::PlacesByStream open_in(const RangePlaces& ranges) {
     proto::PlacesByStream open;
@@ -55,6 +62,7 @@ Task<Result<records::WorkerOrders>> Crew::sync(records::WorkerSync request) {
     // Only a fresh look may end a worker.
     if (!check_view(request) || !view_->refusal.empty()) {
         MR_CO_TRY_VOID(co_await await_look());
+        if (!check_view(request)) roster_.evict(request.worker());
         MR_CO_TRY_VOID(check_view(request));
     }
     if (roster_.size() >= kWorkersMax && roster_.is_gone(request.worker()))
@@ -76,6 +84,7 @@ Task<Result<records::WorkerOrders>> Crew::sync(records::WorkerSync request) {
             continue;
         if (!orders.refusal().empty()) co_return orders;
         *orders.mutable_highest() = view_->highest;
+        orders.set_wall_ms(context_.runtime.clock.wall_now().time_since_epoch().count());
         if (orders.revision() == request.revision()) co_return orders;
         *orders.mutable_record() = view_->workers.record;
         orders.mutable_record()->clear_checkpoint();
@@ -89,7 +98,15 @@ Result<void> Crew::check_view(const records::WorkerSync& request) const {
         return Error{ErrorCode::kNotFound, group + " was deleted or unmarked"};
     if (table_name(view_->workers.record.table()) != table_name(request.table()))
         return Error{ErrorCode::kInvalidArgument, "another worker has given " + group + " another table"};
-    return ok();
+    // Such a worker would change states without their timers, or would use a key without a sign of it.
+    const records::WorkersRecord& record = view_->workers.record;
+    const bool lacks_timers = record.has_timers() && !request.has_timers();
+    if (request.has_wanted() || (!lacks_timers && (record.expires_since_ms() == 0 || request.has_expiry())))
+        return ok();
+    return Error{ErrorCode::kFailedPrecondition,
+                 group + " has had a worker with StateOptions::" + (lacks_timers ? "on_timer" : "expire_after") +
+                     ", and this one lacks that. To go on without it, stop the others and run `millrace group reset " +
+                     name_.to_string() + " --to current --state keep`"};
 }
 
 records::WorkerOrders Crew::orders_for(const records::WorkerSync& request) const {
@@ -104,11 +121,12 @@ records::WorkerOrders Crew::orders_for(const records::WorkerSync& request) const
         if (range.worker() != request.worker()) continue;
         const auto report = std::ranges::find(request.ranges(), range.id(), &records::RangeReport::id);
         const bool is_new = report == request.ranges().end();
-        if (is_new && view_->places.empty()) continue;
+        if (is_new && (view_->places.empty() || !is_ready_for(record, request))) continue;
         records::RangeOrder& order = *orders.add_ranges();
         order.set_id(range.id());
         order.set_yields(view_->yields.contains(i));
         if (is_new) *order.mutable_start() = proto::to_positions(view_->places[static_cast<std::size_t>(i)]);
+        if (is_new) *order.mutable_timers() = view_->timers[static_cast<std::size_t>(i)];
         if (!is_new && !report->has_blocked_ms()) continue;
         for (auto [stream, places] : view_->open) {
             std::erase_if(places, [&](const auto& one) { return !one.second.keys.overlaps(proto::keys_of(range)); });
@@ -154,6 +172,19 @@ Task<Result<Crew::Agreement>> Crew::meet() {
     checkpoint_until_ = now();
     look_soon();
     co_return Agreement{"", lowest_of(view_->places)};
+}
+
+records::WorkersReply Crew::reports() const {
+    records::WorkersReply reply;
+    for (const records::WorkerSync* worker : roster_.present()) {
+        for (const records::RangeReport& report : worker->ranges()) {
+            records::RangeReport& part = *reply.add_reports();
+            part.set_id(report.id());
+            part.set_clock_ms(report.clock_ms());
+            *part.mutable_stalled_inputs() = report.stalled_inputs();
+        }
+    }
+    return reply;
 }
 
 void Crew::notice() {
@@ -243,6 +274,11 @@ Task<Result<bool>> Crew::change(store::StoredWorkers workers) {
     if (left_over > kRangesMax) co_return true;
 
     roster_.follow(record);
+    // The record must know of timers before their worker gets a range, because they end the pruning.
+    if (std::optional<records::WorkersRecord> next = with_new_timers(record)) {
+        MR_CO_TRY_VOID(co_await context_.store.replace(workers, std::move(*next)));
+        co_return true;
+    }
     Plan plan = make_plan(record, roster_);
     const auto is_settled = [this](const records::EndedRange& range) { return roster_.has_settled(range); };
     if (!plan.heirs.empty() || std::ranges::any_of(record.ended(), is_settled)) {
@@ -255,6 +291,18 @@ Task<Result<bool>> Crew::change(store::StoredWorkers workers) {
     rebalance_until_.reset();
     MR_CO_TRY_VOID(co_await end_meeting(workers));
     co_return true;
+}
+
+std::optional<records::WorkersRecord> Crew::with_new_timers(const records::WorkersRecord& record) const {
+    const std::vector<const records::WorkerSync*> present = roster_.present();
+    const bool adds_timers = !record.has_timers() && std::ranges::any_of(present, &records::WorkerSync::has_timers);
+    const bool adds_expiry =
+        record.expires_since_ms() == 0 && std::ranges::any_of(present, &records::WorkerSync::has_expiry);
+    if (!adds_timers && !adds_expiry) return std::nullopt;
+    records::WorkersRecord next = record;
+    if (adds_timers) next.set_has_timers(true);
+    if (adds_expiry) next.set_expires_since_ms(context_.runtime.clock.wall_now().time_since_epoch().count());
+    return next;
 }
 
 Task<Result<void>> Crew::deal(store::StoredWorkers workers, Plan plan) {
@@ -341,7 +389,7 @@ Task<Result<void>> Crew::survey(View& view) {
     }
     if (!a_range_waits && view.meeting == 0) co_return ok();
 
-    MR_CO_TRY(view.places, co_await load_places(context_, view.workers));
+    MR_CO_TRY(view.places, co_await load_places(context_, view.workers, &view.timers));
     const auto is_missing = [](const proto::PlacesByStream& places) { return places.empty(); };
     const Error outdated{ErrorCode::kVersionMismatch, "the key ranges are changing; try again"};
     if (std::ranges::any_of(view.places, is_missing)) co_return outdated;

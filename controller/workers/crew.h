@@ -30,6 +30,9 @@ public:
     // Begins or prolongs a meeting, and waits a moment for its end.
     Task<Result<Agreement>> meet();
 
+    // What the present workers have last said about time.
+    records::WorkersReply reports() const;
+
     // Looks at the record again, unless no worker calls.
     void notice();
     // Ends the waits of all calls once the gate is shut.
@@ -41,7 +44,8 @@ private:
     struct View {
         store::StoredWorkers workers;
         std::string refusal{};
-        RangePlaces places{};  // empty unless a range waits, or a meeting runs
+        RangePlaces places{};                        // empty unless a range waits, or a meeting runs
+        std::vector<records::RangeTimers> timers{};  // likewise
         proto::PlacesByStream open{};
         std::set<int> yields{};
         bool is_at_end = false;
@@ -60,6 +64,7 @@ private:
     Task<Result<void>> refresh();
     // Returns whether it has written the record.
     Task<Result<bool>> change(store::StoredWorkers workers);
+    std::optional<records::WorkersRecord> with_new_timers(const records::WorkersRecord& record) const;
     Task<Result<void>> deal(store::StoredWorkers workers, Plan plan);
     Task<Result<void>> end_meeting(store::StoredWorkers workers);
     void follow_meeting(const records::WorkersRecord& record);

@@ -24,7 +24,8 @@ struct Context {
 std::string new_range_id(std::uint64_t revision, Random& random);
 
 // Reads the positions without fencing. Those of a missing bookmark are empty.
-Task<Result<RangePlaces>> load_places(Context& context, store::StoredWorkers workers);
+Task<Result<RangePlaces>> load_places(Context& context, store::StoredWorkers workers,
+                                      std::vector<records::RangeTimers>* timers = nullptr);
 
 class Deal {
 public:
@@ -43,10 +44,13 @@ public:
     Task<Result<void>> finish(std::string reason, std::optional<store::WorkersStore::GroupChange> group = {});
 
 private:
+    records::RangeTimers timers_for(const KeyRange& keys) const;
+
     Context& context_;
     const store::StoredWorkers was_;
     records::WorkersRecord next_;
     store::WorkersStore::NewRanges heirs_;
+    std::vector<std::pair<KeyRange, records::RangeTimers>> fenced_;
 };
 
 }  // namespace millrace::controller::workers

@@ -80,7 +80,8 @@ double busy_share(const RangeReport& report) { return report.busy() > 0 ? std::m
 // Returns the routing by which the input could be pruned.
 const records::WorkersRouting* fitting_routing(const records::WorkersRecord& record, const Roster& roster) {
     const RangeReport& first = report_or_none(roster, record.ranges(0));
-    const bool fits = record.inputs_size() == 1 && !is_pruned(record) && first.fitted_ms() >= kPruneAfterMs;
+    const bool fits = record.inputs_size() == 1 && !is_pruned(record) && !proto::has_timer_rows(record) &&
+                      first.fitted_ms() >= kPruneAfterMs;
     return fits ? &first.routing() : nullptr;
 }
 
@@ -97,9 +98,10 @@ public:
     Plan run() {
         Plan plan;
         plan.ends_pruning =
-            is_pruned(record_) && std::ranges::any_of(shares_, [](const Share& share) {
-                return share.report.state() == RangeReport::MISPLACED || share.report.blocked_ms() >= kBlockedMsMax;
-            });
+            is_pruned(record_) &&
+            (proto::has_timer_rows(record_) || std::ranges::any_of(shares_, [](const Share& share) {
+                 return share.report.state() == RangeReport::MISPLACED || share.report.blocked_ms() >= kBlockedMsMax;
+             }));
         serve_erasers();
         find_owners();
         if (!plan.ends_pruning) {
@@ -269,6 +271,7 @@ bool wants_meeting(const records::WorkersRecord& record, const Roster& roster) {
     const std::size_t workers = takers_in(roster).size();
     bool is_calm = true;
     bool has_segments = false;
+    bool has_slow_handler = false;
     std::size_t sharing = 0;
     double busy = 0;
     for (const records::RangeRecord& range : record.ranges()) {
@@ -276,11 +279,14 @@ bool wants_meeting(const records::WorkersRecord& record, const Roster& roster) {
         if (report == nullptr || !roster.is_present(range.worker())) return false;
         is_calm = is_calm && report->calm_ms() >= kMergeAfterMs;
         has_segments = has_segments || !report->segment_borders().empty();
+        if (report->waited_ms() >= proto::kBehindAfter.count() && busy_share(*report) >= kEasyLoad)
+            has_slow_handler = true;
         if (report->sharers() < 2) continue;
         ++sharing;
         busy += busy_share(*report);
     }
-    if (workers > 1 && has_segments && fitting_routing(record, roster) != nullptr) return true;
+    // Pruning would not shorten a backlog that the handler causes, and the leading ranges would wait for the others.
+    if (workers > 1 && has_segments && !has_slow_handler && fitting_routing(record, roster) != nullptr) return true;
     const bool has_spares = workers > 0 && std::cmp_greater(record.ranges_size(), workers);
     return (has_spares && (is_calm || workers == 1)) || (is_calm && 2 * workers_for(busy) <= sharing);
 }

@@ -11,6 +11,7 @@ namespace {
 
 constexpr int kWorkersAttempts = 16;
 constexpr std::chrono::minutes kCrewKept{10};
+constexpr std::chrono::seconds kReportsKept{2};
 
 Result<stream::ReaderGroupName> checked_group(const std::string& scope, const std::string& group) {
     MR_TRY_VOID(check_internal_name("scope", scope));
@@ -40,7 +41,8 @@ public:
                 return repeat(std::move(request), std::bind_front(attempt, std::ref(context_)));
             };
         };
-        proto::serve(handlers, proto::kDescribeWorkersMethod, repeating(describe_workers));
+        handlers.emplace(proto::kDescribeWorkersMethod.path(),
+                         [this](rpc::Request call) { return describe(std::move(call)); });
         proto::serve(handlers, proto::kStartWorkersMethod, repeating(start_workers));
         proto::serve(handlers, proto::kResetWorkersMethod, repeating(reset_workers));
         handlers.emplace(proto::kSyncWorkerMethod.path(), [this](rpc::Request call) { return sync(std::move(call)); });
@@ -85,6 +87,22 @@ private:
         const std::shared_ptr<Crew> crew = crew_of(name);
         MR_CO_TRY(const records::WorkerOrders orders, co_await crew->sync(std::move(request)));
         co_return orders.SerializeAsString();
+    }
+
+    Task<Result<std::string>> describe(rpc::Request call) {
+        MR_CO_TRY(Request request, proto::parse_request(proto::kDescribeWorkersMethod, call));
+        if (!request.with_reports()) {
+            const auto attempt = std::bind_front(describe_workers, std::ref(context_));
+            MR_CO_TRY(const Reply reply, co_await repeat(std::move(request), attempt));
+            co_return reply.SerializeAsString();
+        }
+        MR_CO_TRY(const stream::ReaderGroupName name, checked_group(request.scope(), request.group()));
+        if (auto reply = co_await router_.forward(stream::state_of(name), std::move(call))) co_return std::move(*reply);
+        // The roster notices silence only while other workers call.
+        const auto crew = crews_.find(name);
+        if (crew == crews_.end() || context_.runtime.clock.now() - crew->second->called_at() > kReportsKept)
+            co_return std::string{};
+        co_return crew->second->reports().SerializeAsString();
     }
 
     Task<Result<std::string>> change(rpc::Request call) {

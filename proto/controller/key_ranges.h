@@ -33,6 +33,10 @@ inline bool has_outlived(const records::WorkersRecord& record, std::string_view 
            std::ranges::none_of(record.ranges(), [&](const auto& range) { return range.id() == range_id; });
 }
 
+inline bool has_timer_rows(const records::WorkersRecord& record) {
+    return record.has_timers() || record.expires_since_ms() != 0;
+}
+
 inline KeyRange keys_of(const records::RangeRecord& range) { return {range.low(), range.high()}; }
 inline StreamName stream_of(const records::KeyedPosition& position) { return {position.scope(), position.stream()}; }
 inline StreamName stream_of(const records::WorkersInput& input) { return stream_of(input.until()); }
@@ -87,14 +91,17 @@ inline PositionList to_positions(const PlacesByStream& all) {
 }
 
 // These two convert the field `places` of a bookmark. Malformed bytes give no positions.
-inline std::string encode_places(const PlacesByStream& all) {
+inline std::string encode_places(const PlacesByStream& all, const records::RangeTimers& timers = {}) {
     records::RangePositions range;
     *range.mutable_positions() = to_positions(all);
+    if (timers.ByteSizeLong() > 0) *range.mutable_timers() = timers;
     return range.SerializeAsString();
 }
-inline PlacesByStream decode_places(const std::string& bytes) {
+inline PlacesByStream decode_places(const std::string& bytes, records::RangeTimers* timers = nullptr) {
     records::RangePositions range;
-    return range.ParseFromString(bytes) ? to_places(range.positions()) : PlacesByStream{};
+    if (!range.ParseFromString(bytes)) return {};
+    if (timers != nullptr) *timers = range.timers();
+    return to_places(range.positions());
 }
 
 }  // namespace millrace::proto

@@ -32,10 +32,14 @@ nlohmann::ordered_json workers_as_json(const GroupDescription& group) {
     const auto or_null = [](const std::string& text) { return text.empty() ? Json{} : Json(text); };
     Json ranges = Json::array();
     for (const GroupDescription::Range& range : group.workers->ranges) {
+        Json waits_for = Json::array();
+        for (const StreamName& stream : range.waits_for) waits_for.push_back(stream.to_string());
         ranges.push_back({{"min_key", range.keys.low},
                           {"max_key", range.keys.high},
                           {"worker", or_null(range.worker)},
-                          {"unread_bytes", range.unread_bytes}});
+                          {"unread_bytes", range.unread_bytes},
+                          {"clock_ms", range.clock ? Json(range.clock->time_since_epoch().count()) : Json{}},
+                          {"waits_for", waits_for}});
     }
     return {{"table", or_null(table_of(group))}, {"key_ranges", ranges}, {"refusal", or_null(group.workers->refusal)}};
 }

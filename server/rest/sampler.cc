@@ -134,8 +134,8 @@ Task<Result<GroupLag>> lag_of_reader_group(client::ClientCore& client, GroupName
     lag.usable_readers = usable_readers(group);
     lag.table = table_of(group);
     if (group.workers) {
-        for (const auto& [keys, worker, bytes] : group.workers->ranges)
-            lag.bytes_by_keys[{spell_keys(keys), worker}] += bytes;
+        for (const GroupDescription::Range& range : group.workers->ranges)
+            lag.bytes_by_keys[{spell_keys(range.keys), range.worker}] += range.unread_bytes;
     }
     lag.pravega_moved_ms = lag.pravega_place == before.pravega_place ? before.pravega_moved_ms : info.last_modified_ms;
     co_return lag;

@@ -70,6 +70,9 @@ struct Event {
     // Milliseconds since 1970, or kNoEventTimestamp. If the writer knew no records, it is the server's time.
     std::optional<std::int64_t> timestamp_ms{};
     bool is_null = false;  // the record has no value, and `payload` is empty
+
+    // Only while a function of a worker gets the event (keyed_state.h): the stream that it comes from.
+    const StreamName* stream = nullptr;
 };
 
 struct ReaderStats {

@@ -92,6 +92,9 @@ struct GroupDescription {
         KeyRange keys;
         std::string worker;             // empty if it has none
         std::int64_t unread_bytes = 0;  // in the segments that it reads, including the events of other keys
+        // These two are for a running worker that has timers, an expiry, or inputs to merge by time.
+        std::optional<EventTime> clock{};     // up to when it has handled all inputs
+        std::vector<StreamName> waits_for{};  // the inputs that it cannot read, and that hold the others
     };
     struct Workers {
         TableName table{};            // with empty names if they keep no states

@@ -147,7 +147,7 @@ public:
     virtual Result<void> remove_all(const std::vector<TableRemoval>& batch) = 0;
 
     virtual Result<std::unique_ptr<TableIterator>> scan(const TableScan& scan = {}) = 0;
-    // The number of entries.
+    // The number of entries. It is an estimate for a table of states with over 10,000 timers or expiring keys.
     virtual Result<std::uint64_t> size() = 0;
 
     // The functions below start a request and return. They block while 1,024 requests or 64 MiB are in flight, except

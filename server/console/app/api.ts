@@ -229,6 +229,8 @@ export interface KeyRange {
   max_key: number;
   worker: string | null;
   unread_bytes: number;
+  clock_ms: number | null;
+  waits_for: string[];
 }
 
 export interface Group extends GroupName {

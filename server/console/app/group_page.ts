@@ -51,6 +51,7 @@ const RANGE_COLUMNS: Column<KeyRange>[] = [
   { title: "Key range", cell: (range) => keyRange(range.min_key, range.max_key) },
   { title: "Worker", cell: (range) => (range.worker === null ? badge("none", "warn") : h("bdi", {}, range.worker)) },
   { title: "Lag", cell: (range) => bytes(range.unread_bytes), class: "number" },
+  { title: "Clock", cell: (range) => (range.clock_ms === null ? "–" : dateTime(range.clock_ms)) },
 ];
 
 export function groupPage(signal: AbortSignal, name: GroupName): Page {
@@ -83,9 +84,11 @@ export function groupPage(signal: AbortSignal, name: GroupName): Page {
       const deleted = group.streams.filter((one) => one.deleted);
       const advice = ["Run ", h("code", {}, `millrace group reset ${title} --to current`), ", or delete the group."];
       const { table, refusal, key_ranges: ranges = [] } = group.workers ?? {};
+      const stalled = [...new Set(ranges.flatMap((range) => range.waits_for))].join(", ");
       render(
         trouble,
         !!refusal && h("p", { class: "problem" }, `The workers cannot run: ${refusal}`),
+        !!stalled && h("p", { class: "problem" }, `Events and timers wait for ${stalled}, which a worker cannot read.`),
         deleted.length > 0 &&
           h(
             "p",

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Goal: each key's state and output are those of one plain pass over the inputs, whatever the keys and producers are,
-// while streams scale, servers crash, replies get lost, operators interfere, and workers freeze or die at any step.
-// Method: a random workload for many seeds. Workers and controllers with one broken rule test the workload itself.
+// Goal: each key's state, timers and output are those of one plain pass over the inputs, whatever the keys and
+// producers are, while streams scale, servers crash, replies get lost, operators interfere, and workers freeze or die
+// at any step. Method: a random workload for many seeds. Workers and controllers with one broken rule test the workload
+// itself.
 #include <gtest/gtest.h>
 
 #include "client/streams/topic_calls.h"
@@ -34,6 +35,11 @@ struct Workload {
         has_operator = random.one_in(2);
         has_server_faults = random.one_in(3);
         has_lost_replies = random.one_in(3);
+        if (!setup.has_table || !setup.has_output) return;
+        setup.has_timers = !upgrades && random.one_in(2);
+        setup.has_second_input = setup.has_second_input || (setup.has_timers && random.one_in(3));
+        is_import = setup.has_timers && random.one_in(4);
+        if (!is_import && random.one_in(4)) setup.expire_after = random.between(1, 6) * 1s;
     }
 
     WorkersSetup setup;
@@ -44,6 +50,7 @@ struct Workload {
     bool has_operator = false;
     bool has_server_faults = false;
     bool has_lost_replies = false;
+    bool is_import = false;  // the events have yesterday's times, which pass at half the speed
 };
 
 class WorkersChaos : WorkersWorld {
@@ -52,6 +59,7 @@ public:
 
     std::string find_violation() {
         using sim::Fault;
+        if (load_.is_import) stamp = [this, began = wall()] { return (began + wall()) / 2 - 86'400'000; };
         if (load_.upgrades) interrupt_an_old_worker();
         world.enable_rare();
         auto plan = sim::FaultPlan::only({Fault::kKill, Fault::kPowerCut, Fault::kPause, Fault::kCut});
@@ -281,7 +289,7 @@ bool is_caught(const char* mistake, const std::function<void(Workload&)>& suit =
     for (std::uint64_t seed = 1; seed <= 100; ++seed) {
         Workload load{seed};
         load.setup = {.seed = seed, .segments = 3};
-        load.has_server_faults = load.has_lost_replies = load.has_unusual_keys = load.upgrades = false;
+        load.has_server_faults = load.has_lost_replies = load.has_unusual_keys = load.upgrades = load.is_import = false;
         if (suit) suit(load);
         if (!WorkersChaos{load}.find_violation().empty()) return true;
     }

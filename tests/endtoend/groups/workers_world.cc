@@ -8,6 +8,7 @@
 #include "client/streams/histories.h"
 #include "client/streams/topic_calls.h"
 #include "client/table/calls.h"
+#include "client/table/iterator.h"
 #include "client/writer/record_frames.h"
 #include "common/base/crc32c.h"
 #include "common/base/text.h"
@@ -30,10 +31,11 @@ int trace_level() {
     return text == nullptr ? 0 : std::atoi(text);
 }
 
-// An event is "PRODUCER NUMBER - KEY". Its output has the state that it has found in place of the dash.
+// An event is "PRODUCER NUMBER TIME - KEY". Its output has the state that it has found in place of the dash.
 struct Line {
     Producer producer{};
     int number = 0;
+    std::int64_t time = 0;
     std::string found{};
     std::string key{};
 
@@ -44,10 +46,11 @@ struct Line {
             return first;
         };
         return {static_cast<Producer>(parse_number<int>(word()).value()), parse_number<int>(word()).value(),
-                std::string{word()}, std::string{text}};
+                parse_number<std::int64_t>(word()).value(), std::string{word()}, std::string{text}};
     }
     std::string text() const {
-        return std::to_string(static_cast<int>(producer)) + " " + std::to_string(number) + " " + found + " " + key;
+        return std::to_string(static_cast<int>(producer)) + " " + std::to_string(number) + " " + std::to_string(time) +
+               " " + found + " " + key;
     }
 };
 
@@ -61,6 +64,16 @@ void advance(std::optional<std::string>& state, const Line& event) {
     // Large states make a small cache evict them.
     if (event.key.size() == 2 && event.key.back() % 3 == 0) state->append(12'000, ' ');
     if ((event.number + std::ssize(event.key)) % 23 == 0) state.reset();
+}
+
+// Only a key with a state has a timer. Timers lie between the times of scripted events, which are 100 ms apart.
+std::optional<std::int64_t> next_timer(std::optional<std::int64_t> timer, const std::optional<std::string>& state,
+                                       const Line& line) {
+    if (!state) return std::nullopt;
+    const int choice = parse_number<int>(word_for(state)).value();
+    if (line.producer == Producer::kTimer) return choice % 4 == 0 ? std::optional{line.time + 300} : std::nullopt;
+    if (choice % 5 < 2) return choice % 5 == 0 ? timer : std::nullopt;
+    return line.time + choice % 23 * 100 + 50;
 }
 
 // The key and the value of a slot of version 0.7.
@@ -166,21 +179,36 @@ std::vector<std::string> WorkersWorld::unusual_keys() {
 }
 
 Task<Result<void>> WorkersWorld::produce(std::vector<std::string> keys, Producer producer, int rounds) {
+    if (keys.empty()) co_return ok();
+    const std::int64_t time = stamp();
+    Write& write = writes_.try_emplace(time, Write{time}).first->second;
+    ++write.unfinished;
+    write.overtaken = std::ranges::find_if(writes_, [](const auto& one) { return one.second.unfinished > 0; })->first;
+    const Result<void> done = co_await write_events(std::move(keys), producer, rounds, time);
+    --write.unfinished;
+    if (const std::int64_t before = std::exchange(stored_at_, wall()); before != 0 && wall() - before > 9'000)
+        has_import_paused_ = has_import_paused_ || wall() - stamp() > 10'000;
+    if (!has_import_paused_) write.stored = stamp();
+    co_return done;
+}
+
+Task<Result<void>> WorkersWorld::write_events(std::vector<std::string> keys, Producer producer, int rounds,
+                                              std::int64_t time) {
     client::WriterCore& writer = *writers.at(producer == Producer::kOfSecondStream ? kSecond : kFirst);
     for (int round = 0; round < rounds; ++round) {
         for (const std::string& key : keys) {
-            const std::string payload = Line{producer, ++produced_[key][producer], "-", key}.text();
+            const std::string payload = Line{producer, ++produced_[key][producer], time, "-", key}.text();
             double position = routing_position(producer == Producer::kByOtherKey ? key + "?" : key);
             if (producer == Producer::kAtRandom) position = routing_position(payload);
             if (!setup.is_topic || producer == Producer::kOfSecondStream) {
                 MR_CO_TRY_VOID(writer.write(position, payload, {}));
             } else if (producer == Producer::kByKey) {
-                MR_CO_TRY_VOID(writer.write_record({key, payload}, {}));
+                MR_CO_TRY_VOID(writer.write_record({key, payload, {}, time}, {}));
             } else {
                 if (producer == Producer::kByOtherKey) position = first_routing_->position_of(as_bytes(key));
                 ByteBuffer head;
-                client::put_record_head({key.empty() ? std::nullopt : std::optional<std::string_view>{key}, payload},
-                                        {}, head);
+                client::put_record_head(
+                    {key.empty() ? std::nullopt : std::optional<std::string_view>{key}, payload, {}, time}, {}, head);
                 MR_CO_TRY_VOID(writer.write_frame(position, head.view(), payload, {}));
             }
         }
@@ -198,14 +226,31 @@ StateOptions WorkersWorld::options() const {
     if (setup.has_output) options.outputs = {kResults};
     if (!setup.is_topic || setup.has_second_input)
         options.key = [](const Event& event) { return Line::parse(as_text(event.payload)).key; };
-    options.handle = [this](const Event& event, KeyContext& key) {
-        Line line = Line::parse(as_text(event.payload));
-        MR_CHECK(line.key == key.name);
+    if (setup.has_second_input || (setup.has_timers && !setup.is_topic))
+        options.time = [](const Event& event) { return EventTime{Line::parse(as_text(event.payload)).time * 1ms}; };
+    const auto step = [this](Line line, KeyContext& key) {
         line.found = word_for(key.state);
-        if (trace_level() > 1) trace("handling " + spell_segment(event.segment) + " " + line.text());
+        if (trace_level() > 1) trace("handling " + line.text());
         if (setup.has_table) advance(key.state, line);
+        if (setup.has_timers) {
+            const auto to_ms = [](EventTime time) { return time.time_since_epoch().count(); };
+            const auto to_time = [](std::int64_t ms) { return EventTime{ms * 1ms}; };
+            key.timer = next_timer(key.timer.transform(to_ms), key.state, line).transform(to_time);
+        }
         return setup.has_output ? key.write(0, key.name, line.text()) : ok();
     };
+    options.handle = [step](const Event& event, KeyContext& key) {
+        const Line line = Line::parse(as_text(event.payload));
+        MR_CHECK(line.key == key.name &&
+                 *event.stream == (line.producer == Producer::kOfSecondStream ? kSecond : kFirst));
+        return step(line, key);
+    };
+    if (setup.has_timers) {
+        options.on_timer = [step](KeyContext& key) {
+            return step({Producer::kTimer, 1, key.now.time_since_epoch().count(), "", key.name}, key);
+        };
+    }
+    options.expire_after = setup.expire_after;
     return options;
 }
 
@@ -232,6 +277,12 @@ Task<Result<void>> WorkersWorld::run_worker(WorkerApp& app, StateOptions options
         ++app.handled;
         return handle(event, key);
     };
+    if (options.on_timer) {
+        options.on_timer = [&app, on_timer = options.on_timer](KeyContext& key) {
+            app.clock.spent += app.work;
+            return on_timer(key);
+        };
+    }
     const MonotonicTime began = world.now();
     MR_CO_TRY(const auto worker, co_await WorkerCore::join(app.core, kGroup, std::move(options)));
     if (world.now() - began < 500ms) usual_times_[WorkerApp::Step::kJoining] = world.now() - began;
@@ -259,13 +310,15 @@ Task<Result<void>> WorkersWorld::drive(WorkerApp& app, WorkerCore& worker) {
         const Result<Outcome> found = app.is_stuck ? Outcome::kTimedOut : worker.gather();
         if (!found && !found.error().is(ErrorCode::kTruncated)) co_return found.error();
         app.truncations += found ? 0 : 1;
-        app.at_end = found && *found == Outcome::kEndOfStream;
+        if (!worker.is_scan_due()) app.at_end = found && *found == Outcome::kEndOfStream;
         if (found && *found != Outcome::kWorked) {
             if (!app.is_stuck)
                 worker.doorbell().when_ready(client::posted(app.core.home, [&app] { app.wake.notify_all(); }), false);
             co_await app.wake.wait();
         } else if (worker.has_moves()) {
             MR_CO_TRY_VOID(co_await take_step(app, WorkerApp::Step::kMoving, worker.move_ranges()));
+        } else if (worker.is_scan_due()) {
+            MR_CO_TRY_VOID(co_await worker.scan());
         } else if (found) {
             if (worker.lacks_rows()) MR_CO_TRY_VOID(co_await worker.load());
             const Result<void> handled = worker.handle();
@@ -413,6 +466,16 @@ std::string WorkersWorld::describe_ranges() {
 
 std::size_t WorkersWorld::outputs() { return must(payloads_of(operator_process.core, kResults)).size(); }
 
+std::size_t WorkersWorld::stored_rows() {
+    client::ClientCore& core = operator_process.core;
+    const client::table::Layout layout = must(client::table::fetch_layout(core.controller, kStates)).rows();
+    const auto table = std::make_shared<client::table::TableCore>(core, window_, layout, TableOptions{});
+    const auto is_slot = [](const TableEntry& row) { return row.key.primary.starts_with(client::keyed::kSlotPrefix); };
+    std::vector<TableEntry> rows = must(client::table::first_keys(table, layout.spans({}).value(), SIZE_MAX));
+    std::erase_if(rows, is_slot);
+    return rows.size();
+}
+
 std::optional<std::string> WorkersWorld::row_of(const std::string& key) {
     client::ClientCore& core = operator_process.core;
     if (!layout_) layout_ = must(client::table::fetch_layout(core.controller, kStates)).rows();
@@ -430,7 +493,12 @@ std::string WorkersWorld::finish_and_check() {
     const auto is_busy = [](const WorkerApp& app) { return app.is_running() && !app.at_end; };
     // A reset may have come after the last orders that a worker has heard.
     world.run_for(1s);
-    world.run_until([&] { return std::ranges::none_of(workers, is_busy); }, 3min);
+    const auto is_done = [&] { return std::ranges::none_of(workers, is_busy); };
+    world.run_until(is_done, 3min);
+    if (setup.has_timers || setup.expire_after > 0s) {
+        world.run_for(8s + 2 * setup.expire_after);
+        world.run_until(is_done, 3min);
+    }
     if (std::ranges::any_of(workers, is_busy) || std::ranges::none_of(workers, &WorkerApp::is_running)) {
         const std::optional<Error>& error = workers.back().error;
         return "the workers did not reach the end " + (error ? error->to_string() : "") + describe_ranges();
@@ -449,7 +517,10 @@ std::string WorkersWorld::check() {
         for (const std::string& output : found[key]) trace(output);
         return "key '" + key.substr(0, 20) + "' at " + std::to_string(routing_position(key)) + ": " + fault;
     }
-    return "";
+    if (!setup.has_timers && setup.expire_after == 0s) return "";
+    const auto has_state = [this](const auto& one) { return setup.expire_after == 0s && row_of(one.first); };
+    const auto states = std::ranges::count_if(found, has_state);
+    return std::cmp_equal(stored_rows(), states) ? "" : "the table has too many rows";
 }
 
 std::string WorkersWorld::check_key(const std::string& key, const Counts& counts,
@@ -457,27 +528,47 @@ std::string WorkersWorld::check_key(const std::string& key, const Counts& counts
     std::optional<std::string> state;
     int erasures_left = erasures[key];
     std::map<Producer, std::set<int>> seen;
+    std::optional<std::int64_t> timer;
+    std::int64_t used = 0;
+    std::int64_t reached = 0;  // all events that were stored before this time must have come
     for (const std::string& text : output) {
         const Line line = Line::parse(text);
+        const std::string event = "event " + text.substr(0, 44);
+        const bool is_timer = line.producer == Producer::kTimer;
+        const Write write = is_timer ? Write{line.time} : writes_.at(line.time);
+        const bool may_expire = setup.expire_after > 0s && !timer && write.stored - used >= setup.expire_after.count();
+        if (state && line.found == "-" && (may_expire || erasures_left-- > 0)) {
+            state.reset();
+            timer.reset();
+        }
+        if (line.found != word_for(state)) return event + " should have found " + word_for(state);
+        if (is_timer ? timer != line.time : timer && *timer <= line.time)
+            return event + " has found the timer " + std::to_string(timer.value_or(0));
+        if ((setup.has_timers || setup.has_second_input) && write.stored < reached)
+            return event + " comes after the time " + std::to_string(reached);
+        reached = std::max(reached, write.overtaken);
+        used = std::max(used, line.time);
+        if (setup.has_table) advance(state, line);
+        if (setup.has_timers) timer = next_timer(timer, state, line);
+        if (is_timer) continue;
         std::set<int>& numbers = seen[line.producer];
-        const std::string event = "event " + text.substr(0, 30);
         if (!numbers.insert(line.number).second) return event + " counts twice";
         // The writer of a topic gives a stale record its right partition if it has to send it again.
         const bool is_ordered =
             line.producer != Producer::kAtRandom && (line.producer != Producer::kByOtherKey || !setup.is_topic);
         if (is_ordered && line.number != std::ssize(numbers)) return event + " comes too early";
-        if (state && line.found == "-" && erasures_left-- > 0) state.reset();
-        if (line.found != word_for(state)) return event + " should have found " + word_for(state);
-        if (setup.has_table) advance(state, line);
     }
     for (const auto& [producer, count] : counts) {
         if (setup.has_output && std::ssize(seen[producer]) != count)
             return std::to_string(seen[producer].size()) + " of " + std::to_string(count) + " events have an output";
         for (int number = 1; number <= count && !setup.has_output; ++number)
-            advance(state, {producer, number, "", key});
+            advance(state, {producer, number, 0, "", key});
     }
     const std::optional<std::string> row = setup.has_table ? row_of(key) : std::nullopt;
-    if (row == state || (!row && erasures_left > 0)) return "";
+    if (!row && erasures_left > 0) return "";
+    if (timer) return "its timer " + std::to_string(*timer) + " has not fired";
+    if (setup.expire_after > 0s) state.reset();
+    if (row == state) return "";
     return "its row has " + word_for(row) + ", and not " + word_for(state);
 }
 

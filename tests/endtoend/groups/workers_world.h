@@ -69,6 +69,7 @@ enum class Producer : std::uint8_t {
     kByOtherKey,  // a stale producer, another hash, or a `key` from the payload
     kAtRandom,    // no routing key, and hence no order
     kOfSecondStream,
+    kTimer,  // only in the output
 };
 
 struct WorkersSetup {
@@ -79,6 +80,9 @@ struct WorkersSetup {
     bool has_second_input = false;
     bool has_table = true;
     bool has_output = true;  // without it, all events of a key must have one producer
+    // These two need the table and the output.
+    bool has_timers = false;
+    std::chrono::milliseconds expire_after{};
 };
 
 class WorkersWorld : public GroupWorld {
@@ -93,6 +97,9 @@ public:
     static std::vector<std::string> unusual_keys();
     // Writes `rounds` events for each key, and waits until they are stored.
     Task<Result<void>> produce(std::vector<std::string> keys, Producer producer = Producer::kByKey, int rounds = 1);
+    std::int64_t wall() { return world.clock().wall_now().time_since_epoch().count(); }
+    // The time for an event that is written now.
+    std::function<std::int64_t()> stamp = [this] { return wall(); };
 
     // ---- Workers ----
 
@@ -117,11 +124,15 @@ public:
     // Seals the inputs, and lets the running workers, or a new one, finish them. Returns what check() does.
     std::string finish_and_check();
     // Returns an empty string if the table and the output are those of one plain pass over all events, in an order that
-    // keeps those of each producer and key.
+    // keeps those of each producer and key. With timers or a second input, it is also that of time, except for events
+    // that were stored late.
     std::string check();
     // The handler is not to get the producer's last event of this key.
     void forget_last(const std::string& key, Producer producer = Producer::kByKey);
+    void forget(const std::string& key) { produced_.erase(key); }
     std::size_t outputs();
+    // Counts the table's rows, except for slots.
+    std::size_t stored_rows();
     std::optional<std::string> row_of(const std::string& key);
     records::WorkersReply ranges();
     std::string describe_ranges();
@@ -135,7 +146,14 @@ public:
 
 private:
     using Counts = std::map<Producer, int>;
+    // The writing of all events with one time, by stamp().
+    struct Write {
+        std::int64_t overtaken = 0;  // the earliest time of those that were being written then
+        std::int64_t stored = INT64_MAX;
+        int unfinished = 0;
+    };
 
+    Task<Result<void>> write_events(std::vector<std::string> keys, Producer producer, int rounds, std::int64_t time);
     WorkerApp& start_program(std::function<Task<Result<void>>(WorkerApp&)> run);
     Task<Result<void>> run_worker(WorkerApp& app, StateOptions options);
     Task<Result<void>> drive(WorkerApp& app, client::keyed::WorkerCore& worker);
@@ -144,6 +162,9 @@ private:
     std::string check_key(const std::string& key, const Counts& counts, const std::vector<std::string>& output);
 
     std::map<std::string, Counts> produced_;  // by key
+    std::map<std::int64_t, Write> writes_;
+    std::int64_t stored_at_ = 0;  // the wall time at which the last write ended
+    bool has_import_paused_ = false;
     TopicKeys first_routing_;
     std::map<WorkerApp::Step, std::chrono::nanoseconds> usual_times_;
     client::table::SendWindow window_;

@@ -1,0 +1,100 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/keyed/event_time.h"
+
+#include <algorithm>
+#include <array>
+#include <span>
+#include <utility>
+
+#include "common/runtime/mutant.h"
+
+namespace millrace::client::keyed {
+
+namespace {
+
+// Seconds that are mistaken for milliseconds lie before this.
+constexpr std::int64_t kYear1971 = 365LL * 24 * 3'600'000;
+constexpr std::int64_t kAheadMsMax = 3'600'000;
+// So many events outvote a wrong time.
+constexpr std::size_t kWitnesses = 99;
+// An input without an event for this long is idle, and one whose events are older than this is being imported.
+constexpr std::int64_t kRecentMs = 10'000;
+
+}  // namespace
+
+std::int64_t believed_time(std::optional<std::int64_t> time, std::int64_t wall) {
+    return time && *time >= kYear1971 && *time <= wall + kAheadMsMax ? *time : kNoTime;
+}
+
+bool Lookahead::is_deep(std::size_t bytes_max) const {
+    return entries_.size() > kWitnesses || (entries_.size() > 1 && bytes_ >= bytes_max);
+}
+
+void Lookahead::set_time(std::int64_t time) {
+    times_.push_back(time);
+    bytes_ += sizeof(Entry) + entries_.back().event.payload.size();
+    if (time == kNoTime) return;
+    if (time < newest_) unsorted_ = entries_.size() - 1;
+    newest_ = time;
+}
+
+std::int64_t Lookahead::sort_time() const {
+    const std::int64_t own = times_[first_];
+    if (unsorted_ == 0 || own == kNoTime || MR_MUTANT("workers.believe_every_time")) return own;
+    // An event that is earlier than the previous one is late itself, and proves nothing.
+    const std::int64_t floor = std::max(previous_, kYear1971);
+    std::int64_t earliest = own;
+    int votes = 0;
+    for (const std::int64_t time : std::span{times_}.subspan(first_ + 1)) {
+        if (time < floor) continue;
+        votes += time < own ? 1 : -1;
+        earliest = std::min(earliest, time);
+    }
+    return votes > 0 ? earliest : own;
+}
+
+std::int64_t Lookahead::pop(Event& event, std::int64_t sort_time) {
+    event = std::move(entries_.front().event);
+    entries_.pop_front();
+    bytes_ -= sizeof(Entry) + event.payload.size();
+    if (unsorted_ > 0) --unsorted_;
+    if (sort_time != kNoTime) previous_ = sort_time;
+    const std::int64_t time = times_[first_++];
+    if (first_ > entries_.size())
+        times_.erase(times_.begin(), times_.begin() + static_cast<std::ptrdiff_t>(std::exchange(first_, 0)));
+    return time;
+}
+
+InputDelay::InputDelay(std::int64_t import_ms, std::int64_t wall) {
+    if (import_ms != 0 && !MR_MUTANT("workers.forget_import")) samples_.assign(kWitnesses, {import_ms, wall});
+}
+
+void InputDelay::note(std::int64_t time, std::int64_t arrived) {
+    const Sample sample{time == kNoTime ? arrived : time, arrived};
+    if (samples_.size() < kWitnesses) return samples_.push_back(sample);
+    samples_[next_] = sample;
+    next_ = next_ + 1 == kWitnesses ? 0 : next_ + 1;
+}
+
+InputDelay::Limit InputDelay::limit(std::int64_t wall, std::int64_t written) const {
+    struct Aged {
+        std::int64_t age = 0;
+        std::int64_t time = 0;
+    };
+    std::array<Aged, kWitnesses> all{};
+    std::size_t count = 0;
+    for (const Sample& sample : samples_) {
+        // The events of a backlog were not old when they were written.
+        const std::int64_t stored = std::min(sample.arrived, written);
+        if (stored > wall - kRecentMs) all[count++] = {stored - sample.time, sample.time};
+    }
+    if (count == 0 || MR_MUTANT("workers.ignore_import")) return {wall};
+    const std::span recent = std::span{all}.first(count);
+    const auto median = recent.begin() + static_cast<std::ptrdiff_t>(count / 2);
+    std::ranges::nth_element(recent, median, {}, &Aged::age);
+    // An import has its own pace, so the clock must not run on between its events.
+    if (median->age >= kRecentMs) return {std::min(median->time, wall), median->time};
+    return {wall - std::max<std::int64_t>(median->age, 0)};
+}
+
+}  // namespace millrace::client::keyed
