@@ -39,8 +39,8 @@ private:
 
 class FarNetwork final : public Network {
 public:
-    FarNetwork(MachinePtr machine, std::string name, Machine::Host& host)
-        : machine_{std::move(machine)}, name_{std::move(name)}, host_{host} {}
+    FarNetwork(MachinePtr machine, std::string name, Machine::Host& host, Clock& real)
+        : machine_{std::move(machine)}, name_{std::move(name)}, host_{host}, clock_{real, machine_->shift()} {}
     // After this step, the machine's thread no longer touches the client's event loop.
     ~FarNetwork() override {
         (void)machine_->run([this]() -> Task<Result<void>> {
@@ -63,10 +63,14 @@ public:
     }
     Task<Result<std::unique_ptr<Listener>>> listen(Endpoint) override { co_return only_for_servers(); }
 
+    // The client's clock lives here, because the network outlives all users of the client's runtime.
+    ShiftedClock& clock() { return clock_; }
+
 private:
     const MachinePtr machine_;
     const std::string name_;
     Machine::Host& host_;
+    ShiftedClock clock_;
 };
 
 class FarChannel final : public rpc::Channel {
@@ -125,9 +129,10 @@ Result<std::unique_ptr<Client>> connect_client(const MachinePtr& machine, const 
         const Executor& there = machine->executor();
         Machine::Host* const ends =
             co_await on(there, [&]() -> Task<Machine::Host*> { co_return &machine->add_client(host); });
-        co_return std::make_unique<client::Connector>(plain, std::vector<Endpoint>{{kServerHost, kControllerPort}},
-                                                      std::make_unique<FarNetwork>(machine, host, *ends),
-                                                      std::make_unique<FarRpc>(there, *ends));
+        auto network = std::make_unique<FarNetwork>(machine, host, *ends, plain.clock);
+        const Runtime shifted = network->clock().in_place_of(plain);
+        co_return std::make_unique<client::Connector>(shifted, std::vector<Endpoint>{{kServerHost, kControllerPort}},
+                                                      std::move(network), std::make_unique<FarRpc>(there, *ends));
     });
 }
 

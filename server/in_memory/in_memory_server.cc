@@ -76,6 +76,17 @@ public:
         return at_once([this] { machine_->heal(); });
     }
 
+    EventTime now() const override { return machine_->wall_now(); }
+    Result<void> advance_time(std::chrono::milliseconds duration) override {
+        return machine_->run([&]() -> Task<Result<void>> {
+            const std::chrono::milliseconds before = machine_->shift();
+            if (duration.count() < 0 || duration > std::chrono::years{100} - before)
+                co_return Error{ErrorCode::kInvalidArgument, "time can only go forward, by up to 100 years in all"};
+            machine_->shift() = before + duration;
+            co_return ok();
+        });
+    }
+
     Result<void> stop() override {
         return machine_->run([this]() -> Task<Result<void>> {
             co_await machine_->stop();

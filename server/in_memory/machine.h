@@ -2,10 +2,11 @@
 //
 // A standalone server on the simulator's disk and network, but on a real thread with the real clock. The disk and the
 // network last as long as the machine; the server's parts last from start() to stop().
-// Thread rule: its own thread, except for the constructor, the destructor, executor() and run().
+// Thread rule: its own thread, except for the constructor, the destructor, executor(), run() and the time.
 // Lifetime: stop() must have completed before destruction.
 #pragma once
 
+#include <atomic>
 #include <map>
 #include <memory>
 #include <optional>
@@ -20,6 +21,29 @@ namespace millrace::in_memory {
 
 inline constexpr const char* kServerHost = "in-memory";
 inline constexpr std::uint16_t kControllerPort = 9090;
+
+// A real clock whose time of day is ahead by `shift`. Any thread.
+class ShiftedClock final : public Clock {
+public:
+    ShiftedClock(Clock& real, const std::atomic<std::chrono::milliseconds>& shift) : real_{real}, shift_{shift} {}
+
+    MonotonicTime now() const override { return real_.now(); }
+    WallTime wall_now() const override { return real_.wall_now() + shift_.load(); }
+    std::chrono::milliseconds uptime() const override { return real_.uptime(); }
+    std::string boot_id() const override { return real_.boot_id(); }
+    TimerId schedule(MonotonicTime when, Executor executor, UniqueFunction<void()> fire) override {
+        return real_.schedule(when, std::move(executor), std::move(fire));
+    }
+    void cancel(TimerId timer) override { real_.cancel(timer); }
+
+    Runtime in_place_of(const Runtime& real) {
+        return {real.executor, *this, real.disk, real.network, real.random, real.blocking, real.remote_disk};
+    }
+
+private:
+    Clock& real_;
+    const std::atomic<std::chrono::milliseconds>& shift_;
+};
 
 class Machine {
 public:
@@ -43,6 +67,9 @@ public:
     // Runs one step at a time on the machine's thread, and waits for it.
     Result<void> run(UniqueFunction<Task<Result<void>>()> step);
 
+    std::atomic<std::chrono::milliseconds>& shift() { return shift_; }
+    WallTime wall_now() const { return clock_.wall_now(); }
+
     Task<Result<void>> start();
     Task<void> stop();
     Task<Result<void>> move_containers();
@@ -64,7 +91,9 @@ private:
 
     sim::Trace trace_;  // the thread's timers use it until they are destroyed
     client::LibraryThread thread_;
-    const Runtime real_ = thread_.runtime();
+    std::atomic<std::chrono::milliseconds> shift_{};
+    ShiftedClock clock_{thread_.runtime().clock, shift_};
+    const Runtime real_ = clock_.in_place_of(thread_.runtime());
     sim::SimDisk disk_;
     sim::NetworkFabric fabric_;
     server::rest::LocalCalls calls_;

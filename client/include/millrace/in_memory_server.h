@@ -2,9 +2,10 @@
 //
 // A server inside a test program (docs/use/cpp-testing.md); link Millrace::testing. It runs the real controller and
 // segment store for real clients, with the disk and the network in memory. So it opens no port and writes no file.
-// Time passes as usual. Any thread, but not a callback.
+// Time passes as usual, and can jump ahead. Any thread, but not a callback.
 #pragma once
 
+#include <chrono>
 #include <cstddef>
 #include <map>
 #include <memory>
@@ -46,6 +47,12 @@ public:
     // retry as usual: kUnavailable until their time limits, and kPermissionDenied never.
     virtual Result<void> fail_calls(Error error) = 0;
     virtual Result<void> heal() = 0;
+
+    // The time of day, for the server and all its clients. It stamps records, and fires the timers of workers.
+    virtual EventTime now() const = 0;
+    // Moves that time ahead at once. Timeouts, leases and commit intervals do not notice. kInvalidArgument: `duration`
+    // is negative, or the steps add up to more than 100 years.
+    virtual Result<void> advance_time(std::chrono::milliseconds duration) = 0;
 
     // Clients see a crash. The server keeps all that it has acknowledged. Each does nothing if it is called twice.
     virtual Result<void> stop() = 0;
