@@ -2,12 +2,14 @@
 //
 // The workers of state_bench.py. Each counts the events of a group in the scope `bench` by their first word, and prints
 // its figures as JSON. The figure `sum` adds up the count that each event has left, so it shows any wrong state.
+// A group named `expiry` or `timers` also has those. One named `join` or `sessions` writes its results to a topic.
 #include <cstring>
 #include <iostream>
 #include <thread>
 
 #include "client/access/connector.h"
 #include "client/keyed/worker_core.h"
+#include "common/base/text.h"
 #include "common/runtime/asio/asio_runtime.h"
 #include "millrace/client.h"
 #include "tests/bench/bench.h"
@@ -19,18 +21,56 @@ using namespace std::chrono_literals;
 
 constexpr long kCommitEvents = 100'000;
 constexpr std::size_t kStateBytes = 16;
+constexpr std::chrono::seconds kWindow{30};
 
 struct Tally {
     long events = 0;
     long sum = 0;
 };
 
+// The records of these two jobs end with their time.
+StateOptions timed_job(const std::string& group, Tally& tally) {
+    const auto time = [](const Event& event) {
+        return EventTime{parse_number<long>(as_text(event.payload).substr(event.payload.size() - 13)).value() * 1ms};
+    };
+    const auto ms = [](EventTime at) { return std::to_string(at.time_since_epoch().count()); };
+    StateOptions options{.table = {"bench", group}, .outputs = {{"kafka", group + "-out"}}, .time = time};
+    if (group == "join") {
+        options.handle = [&tally, ms](const Event& event, KeyContext& key) {
+            ++tally.events;
+            const bool is_left = event.stream->stream == "join";
+            const auto left = std::exchange(key.state, is_left ? std::optional{ms(key.now)} : std::nullopt);
+            key.timer = is_left ? std::optional{key.now + kWindow + 1ms} : std::nullopt;
+            return left && !is_left ? key.write(0, key.name, key.name + " " + *left + " " + ms(key.now)) : ok();
+        };
+        options.on_timer = [](KeyContext& key) {
+            key.state.reset();
+            return ok();
+        };
+        return options;
+    }
+    options.handle = [&tally](const Event&, KeyContext& key) {
+        ++tally.events;
+        key.state = std::to_string(std::stol(key.state.value_or("0")) + 1);
+        key.timer = key.now + kWindow + 1ms;
+        return ok();
+    };
+    options.on_timer = [ms](KeyContext& key) {
+        return key.write(0, key.name,
+                         key.name + " " + ms(key.now - kWindow - 1ms) + " " + *std::exchange(key.state, {}));
+    };
+    return options;
+}
+
 StateOptions counting(const std::string& group, Tally& tally) {
+    if (group == "join" || group == "sessions") return timed_job(group, tally);
     const auto key = [](const Event& event) {
         const std::string_view line = as_text(event.payload);
         return std::string{line.substr(0, line.find(' '))};
     };
-    const auto handle = [&tally](const Event&, KeyContext& context) {
+    const bool has_timers = group == "timers";
+    const auto handle = [&tally, has_timers](const Event&, KeyContext& context) {
+        if (has_timers) context.timer = context.now + 24h;
         if (!context.state) context.state.emplace(kStateBytes, '\0');
         long count = 0;
         std::memcpy(&count, context.state->data(), sizeof count);
@@ -39,7 +79,10 @@ StateOptions counting(const std::string& group, Tally& tally) {
         std::memcpy(context.state->data(), &count, sizeof count);
         return ok();
     };
-    return {.table = {"bench", group}, .key = key, .handle = handle};
+    StateOptions options{.table = {"bench", group}, .key = key, .handle = handle};
+    if (has_timers) options.on_timer = [](KeyContext&) { return ok(); };
+    if (group == "expiry") options.expire_after = 24h;
+    return options;
 }
 
 void print_cost(double cpu_before, const Tally& tally) {
@@ -74,8 +117,8 @@ Result<void> cost_with_state(client::ClientCore& core, const std::string& group,
     for (long committed = 0; committed < events;) {
         const bool has_work = worker->gather().value() == StateWorker::Outcome::kWorked;
         if (!has_work) worker->doorbell().wait(1s);
-        if (worker->has_moves()) {
-            run(&WorkerCore::move_ranges).value();
+        if (worker->has_moves() || worker->is_scan_due()) {
+            run(worker->has_moves() ? &WorkerCore::move_ranges : &WorkerCore::scan).value();
             continue;
         }
         if (!has_work) continue;

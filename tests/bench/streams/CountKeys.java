@@ -2,6 +2,7 @@
 
 import java.io.FileReader;
 import java.nio.ByteBuffer;
+import java.time.Duration;
 import java.util.Arrays;
 import java.util.Locale;
 import java.util.Properties;
@@ -11,18 +12,28 @@ import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.Serdes;
 import org.apache.kafka.streams.KafkaStreams;
+import org.apache.kafka.streams.KeyValue;
 import org.apache.kafka.streams.StreamsBuilder;
 import org.apache.kafka.streams.StreamsConfig;
+import org.apache.kafka.streams.kstream.Consumed;
+import org.apache.kafka.streams.kstream.JoinWindows;
+import org.apache.kafka.streams.kstream.KStream;
+import org.apache.kafka.streams.kstream.Produced;
+import org.apache.kafka.streams.kstream.SessionWindows;
+import org.apache.kafka.streams.kstream.StreamJoined;
 import org.apache.kafka.streams.processor.StateRestoreListener;
 
 /**
  * CountKeys SETTINGS EVENTS END: does with Kafka Streams what `millrace_state_bench count` does. The topic has the name
  * of the application, and END records. The clock starts when the first store begins its restoration, so it leaves out
  * Java's start and the rebalance. With the setting `count.by.field`, it counts by the start of each value.
+ * An application named `join` or `sessions` does those jobs instead.
  */
 public final class CountKeys implements StateRestoreListener {
     private static final int STATE_BYTES = 16;
     private static final int KEY_BYTES = 9;
+    private static final int TIME_DIGITS = 13;
+    private static final Duration WINDOW = Duration.ofSeconds(30);
 
     private final long wanted;
     private final CountDownLatch handled = new CountDownLatch(1);
@@ -47,11 +58,32 @@ public final class CountKeys implements StateRestoreListener {
         String name = settings.getProperty(StreamsConfig.APPLICATION_ID_CONFIG);
         CountKeys counter = new CountKeys(Long.parseLong(arguments[1]));
         StreamsBuilder builder = new StreamsBuilder();
-        var input = builder.<byte[], byte[]>stream(name);
-        var groups = settings.containsKey("count.by.field")
-                ? input.groupBy((key, value) -> Arrays.copyOf(value, KEY_BYTES))
-                : input.groupByKey();
-        groups.aggregate(() -> new byte[STATE_BYTES], counter::count);
+        var text = Produced.with(Serdes.String(), Serdes.String());
+        switch (name) {
+            case "join" -> counter.timed(builder, name)
+                    .join(
+                            counter.timed(builder, name + "-right"),
+                            (key, left, right) -> key + " " + timeOf(left) + " " + timeOf(right),
+                            JoinWindows.ofTimeDifferenceAndGrace(WINDOW, WINDOW),
+                            StreamJoined.with(Serdes.String(), Serdes.String(), Serdes.String()))
+                    .to(name + "-out", text);
+            case "sessions" -> counter.timed(builder, name)
+                    .groupByKey()
+                    .windowedBy(SessionWindows.ofInactivityGapWithNoGrace(WINDOW))
+                    .count()
+                    .toStream()
+                    .map((session, count) -> KeyValue.pair(
+                            session.key(),
+                            session.key() + " " + session.window().end() + " " + (count == null ? "-" : count)))
+                    .to(name + "-out", text);
+            default -> {
+                var input = builder.<byte[], byte[]>stream(name);
+                var groups = settings.containsKey("count.by.field")
+                        ? input.groupBy((key, value) -> Arrays.copyOf(value, KEY_BYTES))
+                        : input.groupByKey();
+                groups.aggregate(() -> new byte[STATE_BYTES], counter::count);
+            }
+        }
 
         KafkaStreams streams = new KafkaStreams(builder.build(), settings);
         streams.setGlobalStateRestoreListener(counter);
@@ -70,14 +102,29 @@ public final class CountKeys implements StateRestoreListener {
         counter.print();
     }
 
+    private static long timeOf(String value) {
+        return Long.parseLong(value, value.length() - TIME_DIGITS, value.length(), 10);
+    }
+
+    private KStream<String, String> timed(StreamsBuilder builder, String topic) {
+        var consumed = Consumed.with(Serdes.String(), Serdes.String())
+                .withTimestampExtractor((record, previous) -> timeOf((String) record.value()));
+        return builder.stream(topic, consumed).peek((key, value) -> note(0));
+    }
+
     private static long committed(Admin admin, String group) throws Exception {
         return admin.listConsumerGroupOffsets(group).partitionsToOffsetAndMetadata().get().values().stream()
                 .mapToLong(OffsetAndMetadata::offset)
                 .sum();
     }
 
-    private synchronized byte[] count(byte[] key, byte[] value, byte[] state) {
+    private byte[] count(byte[] key, byte[] value, byte[] state) {
         long count = ByteBuffer.wrap(state).getLong() + 1;
+        note(count);
+        return ByteBuffer.allocate(STATE_BYTES).putLong(count).array();
+    }
+
+    private synchronized void note(long count) {
         sum += count;
         if (++events == wanted / 2) {
             half = System.nanoTime();
@@ -85,7 +132,6 @@ public final class CountKeys implements StateRestoreListener {
             ended = System.nanoTime();
             handled.countDown();
         }
-        return ByteBuffer.allocate(STATE_BYTES).putLong(count).array();
     }
 
     private synchronized void print() {
