@@ -15,6 +15,7 @@
 namespace telemetry {
 
 inline constexpr long kAlertEvery = 1000;
+inline constexpr std::chrono::minutes kSilentAfter{10};
 
 // A reading looks like "machine-17 20.5". The machine is its routing key.
 inline std::string machine_of(std::string_view reading) { return std::string{reading.substr(0, reading.find(' '))}; }
@@ -28,12 +29,17 @@ inline bool is_machine(std::string_view name) {
 inline millrace::Result<void> count_reading(const millrace::Event&, millrace::KeyContext& machine) {
     const long count = (machine.state ? std::stol(*machine.state) : 0) + 1;
     machine.state = std::to_string(count);
+    machine.timer = machine.now + kSilentAfter;
     if (count % kAlertEvery != 0) return millrace::ok();
     return machine.write(0, machine.name, machine.name + " has sent " + *machine.state + " readings");
 }
 
+inline millrace::Result<void> report_silence(millrace::KeyContext& machine) {
+    return machine.write(0, machine.name, machine.name + " is silent");
+}
+
 // Joins the group SCOPE/counter, which counts the readings of each machine in SCOPE/readings into the table
-// SCOPE/counts. Every thousandth reading of a machine goes to SCOPE/alerts. Both streams must exist.
+// SCOPE/counts. SCOPE/alerts gets every thousandth reading of a machine, and its silence. Both streams must exist.
 // Each reading takes `delay` longer, as if the handler asked another service about it.
 inline millrace::Result<std::unique_ptr<millrace::StateWorker>> join_counters(millrace::Client& client,
                                                                               const std::string& scope,
@@ -49,6 +55,7 @@ inline millrace::Result<std::unique_ptr<millrace::StateWorker>> join_counters(mi
                                                    .outputs = {{scope, "alerts"}},
                                                    .key = key,
                                                    .handle = handle,
+                                                   .on_timer = report_silence,
                                                    .takeover_timeout = std::chrono::seconds{3}});
 }
 

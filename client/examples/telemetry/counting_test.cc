@@ -52,6 +52,7 @@ struct Fleet {
             is_exact = is_exact && row && row->value == std::to_string(sent);
             for (long count = telemetry::kAlertEvery; count <= sent; count += telemetry::kAlertEvery)
                 expected.insert(machine + " has sent " + std::to_string(count) + " readings");
+            if (is_silent) expected.insert(machine + " is silent");
         }
         return is_exact && alerts(expected.size()) == expected;
     }
@@ -71,6 +72,7 @@ struct Fleet {
     const std::unique_ptr<millrace::InMemoryServer> server = millrace::InMemoryServer::create().value();
     const std::unique_ptr<millrace::Client> client = server->create_client().value();
     long sent = 0;
+    bool is_silent = false;
 };
 
 // Returns when the worker holds state that it has not committed.
@@ -114,6 +116,16 @@ bool a_frozen_worker_counts_nothing_twice(Fleet& fleet) {
     return fleet.ends_exact({frozen.get(), successor.get()});
 }
 
+bool a_silent_machine_is_reported(Fleet& fleet) {
+    const auto worker = telemetry::join_counters(*fleet.client, "fleet").value();
+    fleet.send(1);
+    // A reading has no time of its own, so its timer counts from its handling.
+    while (fleet.client->groups().describe({"fleet", "counter"})->unread_bytes > 0) worker->process(10ms).value();
+    fleet.server->advance_time(telemetry::kSilentAfter).value();
+    fleet.is_silent = true;
+    return fleet.ends_exact({worker.get()});
+}
+
 bool a_refused_worker_says_why(Fleet& fleet) {
     fleet.server->fail_calls({millrace::ErrorCode::kPermissionDenied, "no right to read"}).value();
     const auto worker = telemetry::join_counters(*fleet.client, "fleet");
@@ -127,6 +139,7 @@ int main() {
         {"counts follow a split and a merge", counts_follow_a_split_and_a_merge},
         {"counts survive a move and a crash of the server", counts_survive_a_move_and_a_crash_of_the_server},
         {"a frozen worker counts nothing twice", a_frozen_worker_counts_nothing_twice},
+        {"a silent machine is reported", a_silent_machine_is_reported},
         {"a refused worker says why", a_refused_worker_says_why}};
     int failures = 0;
     for (const auto& [name, test] : tests) {
