@@ -68,9 +68,12 @@ def lines_of(keys: Iterable[int]) -> bytes:
 def timed_inputs(job: str, events: int) -> dict[str, list[tuple[int, int]]]:
     """Returns the times and keys of each topic, in the order of time. No event is late, and all are a day old."""
     first, draw = int(time.time() - 86_400) * 1000, random.Random(1).randrange
+    # A small run also spans several windows, and has several events for each key.
+    span = max(events // 10, 10 * WINDOW_MS)
     if job == "sessions":
-        return {job: [(first + number // 10, draw(100_000)) for number in range(events)]}
-    left = [(first + key // 10, key) for key in range(events // 2)]
+        keys = min(100_000, events // 20)
+        return {job: [(first + number * span // events, draw(keys)) for number in range(events)]}
+    left = [(first + key * span // events, key) for key in range(events // 2)]
     return {job: left, f"{job}-right": sorted((at + draw(1, WINDOW_MS * 11 // 10), key) for at, key in left)}
 
 
@@ -237,7 +240,7 @@ class Ours(Run):
         times = sorted(at["at"] for one in programs for at in one.events())
         half = times[bisect.bisect_left(times, events / 2, key=handled)]
         return {
-            "rate": (events - handled(half)) / (times[-1] - half),
+            "rate": (events - handled(half)) / max(times[-1] - half, 0.1),
             "cpu": cpu * 1e6 / events,
             "first": min((one.events()[0]["at"] - joined for one in programs[1:] if one.events()), default=math.inf),
         }

@@ -216,6 +216,9 @@ millrace_system_test(kafka_restore rotating 80 kafka/programs/restore_test.py BU
 millrace_system_test(kafka_spark rotating 160 kafka/programs/spark_test.py BUSY NEEDS maven)
 millrace_system_test(kafka_streams_once rotating 80 kafka/programs/streams_once_test.py BUSY NEEDS maven)
 millrace_system_test(kafka_streams_program rotating 80 kafka/programs/streams_test.py BUSY NEEDS maven)
+# Only the results count here: joins and sessions of our workers must equal those of Kafka Streams.
+millrace_system_test(workers_beside_streams rotating 90 ../bench/state_bench.py /tmp join sessions --timed 20000 --rounds 1
+  BUSY BUILDS millrace_state_bench NEEDS maven)
 millrace_system_test(kafka_queue_losses rotating 110 kafka/queue_losses_test.py)
 millrace_system_test(kafka_queues smoke 2 kafka/queues_test.py HttpTest.test_each_verdict_and_a_reset
   CommandTest.test_a_status_is_a_verdict_and_no_shell_sees_the_record)
