@@ -30,7 +30,7 @@ class DebianScriptsTest(SystemTest):
         for name in ("etc/os-release", "var/lib/dpkg/status"):
             (self.root / name).touch()
         # These would change the machine that runs the test.
-        for name in ("addgroup", "adduser", "deb-systemd-helper"):
+        for name in ("addgroup", "adduser", "chown", "deb-systemd-helper"):
             (self.root / "stubs" / name).symlink_to(shutil.which("true"))
 
     def dpkg(self, *arguments):
@@ -77,6 +77,7 @@ class DebianScriptsTest(SystemTest):
         self.done(run("scope", "create", "a", *profile, controller=server.controller))
         self.refused(run("scope", "list", "--timeout", "1", controller=server.controller), 1)
         server.terminate()
+        self.assertEqual(list(self.data.rglob("*.key")), [])
 
         before = self.settings.read_text()
         self.assertNotIn("without TLS", self.install(3))
@@ -85,6 +86,16 @@ class DebianScriptsTest(SystemTest):
         self.assertFalse(self.settings.exists())
         self.install(3)
         self.assertIn("\nsecurity = on\n", self.settings.read_text())
+
+    def test_an_upgrade_moves_the_secrets_out_of_the_data(self):
+        self.install(1)
+        self.settings.write_text(f"{OLD_SETTINGS}security = on\n")
+        server = self.serve()
+        self.assertIn("moved its secrets", self.install(2))
+        self.assertEqual(list(self.data.rglob("*.key")), [])
+        server.terminate()
+        profile = ("--profile", str(self.data / "secrets/admin.profile"))
+        self.done(run("scope", "list", *profile, controller=self.serve().controller))
 
     def test_an_upgrade_keeps_the_settings(self):
         for settings in (OLD_SETTINGS, OLD_SETTINGS.replace("#", "")):
