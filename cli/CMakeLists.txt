@@ -7,7 +7,7 @@ add_subdirectory(mirror)
 find_library(MILLRACE_YAML libyaml.a REQUIRED)
 millrace_library(cli
   SOURCES apply/apply.cc apply/apply_groups.cc apply/apply_plan.cc apply/apply_queues.cc apply/apply_schemas.cc
-    apply/apply_streams.cc apply/export.cc apply/scope_file.cc apply/server_setup.cc
+    apply/apply_streams.cc apply/apply_users.cc apply/export.cc apply/scope_file.cc apply/server_setup.cc
     apply/yaml_text.cc bench/bench.cc bench/bench_end_to_end.cc bench/bench_latency.cc bench/bench_limits.cc
     bench/bench_read.cc bench/bench_write.cc bench/click_events.cc bench/histogram.cc
     client_login.cc client_profile.cc command.cc command_tree.cc
@@ -21,7 +21,7 @@ millrace_library(cli
     commands/stream.cc commands/stream_epochs.cc commands/stream_heatmap.cc commands/stream_keys.cc
     commands/stream_policy.cc commands/stream_scale.cc commands/stream_topic.cc commands/stream_truncate.cc
     commands/table.cc commands/top_command.cc commands/transaction.cc commands/user_command.cc
-    commands/user_command_io.cc commands/version_command.cc commands/work.cc commands/write.cc
+    commands/user_command_io.cc commands/user_import.cc commands/version_command.cc commands/work.cc commands/write.cc
     completion.cc controller_call.cc flink/flink_rest.cc flink/follower.cc help_format.cc input/arguments.cc
     input/json_record.cc input/key_rule.cc input/length_reader.cc input/line_reader.cc input/row_reader.cc
     input/secret_file.cc input/stored_key.cc input/stream_place.cc input/table_input.cc input/table_rows.cc

@@ -26,10 +26,11 @@ millrace_library(controller
     transactions/calls.cc transactions/coordinator.cc transactions/coordinator_begin.cc
     transactions/coordinator_bound.cc transactions/outcomes.cc
     transactions/roll.cc transactions/router.cc transactions/segment_work.cc transactions/transactions.cc
+    users/changes.cc users/follower.cc users/user_service.cc
     workers/changes.cc workers/crew.cc workers/deal.cc workers/plan.cc workers/positions.cc workers/readiness.cc
     workers/roster.cc workers/workers.cc workflow/engine.cc
     workflow/jobs.cc workflow/partition_steps.cc workflow/shedding.cc workflow/steps.cc workflow/tidying.cc
-  USES base cluster controller_rules controller_store load metadata model proto registry rpc runtime schema telemetry
+  USES auth base cluster controller_rules controller_store load metadata model proto registry rpc runtime schema telemetry
     transport wire)
 add_subdirectory(testing)
 millrace_test(controller_rules SOURCES cluster/load_balancer_test.cc cluster/placement_test.cc

@@ -211,7 +211,7 @@ services:
         ${NODE2_HOST:-localhost}:${NODE2_CONTROLLER_PORT:-9091},\
         ${NODE3_HOST:-localhost}:${NODE3_CONTROLLER_PORT:-9092}"
       CLUSTER_SECURITY: ${CLUSTER_SECURITY:-on}
-      # For 'millrace user' and 'millrace secrets'.
+      # For 'millrace secrets', and for the users that are in the file.
       MILLRACE_SECRETS_DIR: /secrets
     volumes: ["secrets:/secrets"]
 

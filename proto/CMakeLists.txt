@@ -14,7 +14,7 @@ protobuf_generate(
          ${CMAKE_CURRENT_SOURCE_DIR}/records/transactions.proto ${CMAKE_CURRENT_SOURCE_DIR}/records/disk.proto
          ${CMAKE_CURRENT_SOURCE_DIR}/records/overview.proto ${CMAKE_CURRENT_SOURCE_DIR}/records/schemas.proto
          ${CMAKE_CURRENT_SOURCE_DIR}/records/topic_calls.proto ${CMAKE_CURRENT_SOURCE_DIR}/records/kafka_groups.proto
-         ${CMAKE_CURRENT_SOURCE_DIR}/records/workers.proto)
+         ${CMAKE_CURRENT_SOURCE_DIR}/records/workers.proto ${CMAKE_CURRENT_SOURCE_DIR}/records/users.proto)
 # Generated code: not held to our warnings, and not warned about where it is included.
 target_include_directories(millrace_proto SYSTEM PUBLIC ${PROJECT_BINARY_DIR}/generated)
 target_include_directories(millrace_proto PUBLIC ${PROJECT_SOURCE_DIR})
@@ -37,7 +37,7 @@ millrace_test(proto
   USES proto model base)
 set(sources controller/cluster.proto controller/controller.proto records/cluster.proto records/controller.proto records/log.proto
   records/bookmarks.proto records/histories.proto records/workers.proto
-  records/copy_calls.proto records/queue_calls.proto
+  records/copy_calls.proto records/queue_calls.proto records/users.proto
   records/tables.proto records/transactions.proto records/disk.proto records/overview.proto records/schemas.proto
   records/kafka_groups.proto records/topic_calls.proto records/transaction_calls.proto testing/uncommented.proto)
 list(TRANSFORM sources PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/)

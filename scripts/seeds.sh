@@ -21,6 +21,7 @@
 #   tables          table segments through crashes and takeovers, checked for linearizability
 #   table-clients   updates of tables take effect once, although replies are lost and requests arrive late
 #   late            copies of every change arrive late, while objects are deleted and created again under their names
+#   users           every node obeys a change of a user, through failovers, lost replies and late requests
 #   topics          a partition among truncations, cleanings and crashes, compared with a plain list
 #   elastic         the same with scales and transactions, and a replay of the whole log
 #   mixed           a server whose topic uses its features in random combinations
@@ -38,7 +39,7 @@
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-workloads=(log container owners ledgers bookies own-bookie endtoend cluster kafka timelines losses old-logs past groups bookmarks workers merges tables table-clients late topics elastic mixed windows queues transactions history mirror tls ledger)
+workloads=(log container owners ledgers bookies own-bookie endtoend cluster kafka timelines losses old-logs past groups bookmarks workers merges tables table-clients late users topics elastic mixed windows queues transactions history mirror tls ledger)
 [[ ${1:-} != --list ]] || { say "${workloads[*]}" && exit; }
 count=${1:-2000}
 [[ $count =~ ^[1-9][0-9]*$ ]] || die "seeds.sh: '$count' is not a number of seeds."
@@ -61,6 +62,7 @@ declare -A known=([log]=segmentstore/log/millrace_log_sim_test
     [tables]=segmentstore/tables/millrace_table_segments_test
     [table-clients]=tests/endtoend/sim/millrace_sim_tables_test
     [late]=tests/endtoend/sim/millrace_sim_late_requests_test
+    [users]=tests/endtoend/sim/millrace_sim_controllers_test
     [topics]=segmentstore/topics/millrace_topics_test
     [elastic]=segmentstore/topics/millrace_elastic_topics_test
     [mixed]=server/kafka/millrace_mixed_features_test

@@ -69,14 +69,14 @@ struct ApplyRun {
 };
 
 int apply_file(const CommandLine& line, const std::string& path, const Confirmation& confirmation) {
-    const auto scopes = read_scope_file(line, path);
-    if (!scopes) return fail(line, scopes.error()), kUsage;
+    const auto file = read_scope_file(line, path);
+    if (!file) return fail(line, file.error()), kUsage;
     const auto client = connect(line);
     if (!client) return fail_usage(line, client.error());
     ApplyRun run{line, confirmation};
     for (int plans = 1;; ++plans) {
         ApplyPlan plan{line, **client, confirmation.is_dry_run};
-        const Result<void> planned = plan_apply(*scopes, plan);
+        const Result<void> planned = plan_apply(*file, plan);
         const Result<void> done = planned ? run.carry_out(plan) : planned;
         if (done) return run.report(plan.kept);
         // Another run may apply the same file at this moment. An answer, however, holds only for the plan that it saw.

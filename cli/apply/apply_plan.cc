@@ -96,23 +96,23 @@ std::string differences(nlohmann::ordered_json now, nlohmann::ordered_json wante
     return join(parts, ", ");
 }
 
-Result<void> plan_apply(const std::vector<ScopeSetup>& scopes, ApplyPlan& plan) {
+Result<void> plan_apply(const FileSetup& file, ApplyPlan& plan) {
     const auto plan_each = [&plan](const auto& entries, auto plan_one) -> Result<void> {
         for (const auto& entry : entries) MR_TRY_VOID(at_place(entry.place, plan_one(entry, plan)));
         return ok();
     };
     // A group may read a stream of a later scope.
-    for (const ScopeSetup& scope : scopes) {
+    for (const ScopeSetup& scope : file.scopes) {
         MR_TRY_VOID(at_place(scope.place, plan_scope(scope.name, plan)));
         MR_TRY_VOID(plan_streams(scope, plan));
     }
-    for (const ScopeSetup& scope : scopes) {
+    for (const ScopeSetup& scope : file.scopes) {
         MR_TRY_VOID(plan_each(scope.groups, plan_group));
         MR_TRY_VOID(plan_each(scope.queues, plan_queue));
         MR_TRY_VOID(plan_each(scope.tables, plan_table));
         MR_TRY_VOID(plan_schemas(scope, plan));
     }
-    return ok();
+    return plan_users(file.users, plan);
 }
 
 }  // namespace millrace::cli

@@ -47,13 +47,14 @@ struct ApplyPlan {
     Result<bool> has_stream(const StreamName& name) const;  // now
 };
 
-Result<void> plan_apply(const std::vector<ScopeSetup>& scopes, ApplyPlan& plan);
+Result<void> plan_apply(const FileSetup& file, ApplyPlan& plan);
 
 // One for each kind.
 Result<void> plan_streams(const ScopeSetup& scope, ApplyPlan& plan);
 Result<void> plan_group(const GroupSetup& wanted, ApplyPlan& plan);
 Result<void> plan_queue(const QueueSetup& wanted, ApplyPlan& plan);
 Result<void> plan_schemas(const ScopeSetup& scope, ApplyPlan& plan);
+Result<void> plan_users(const std::vector<UserSetup>& users, ApplyPlan& plan);
 
 // Compares two results of keys_of(): "retention: 7d -> 30d, segments: 2 -> 4", or empty if they are equal.
 std::string differences(nlohmann::ordered_json now, nlohmann::ordered_json wanted);

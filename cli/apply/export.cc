@@ -14,6 +14,7 @@
 #include "cli/commands.h"
 #include "cli/commands/scope_contents.h"
 #include "cli/commands/stream_policy.h"
+#include "cli/commands/user_command_io.h"
 #include "cli/input/table_text.h"
 #include "cli/registry_call.h"
 #include "common/base/utf8.h"
@@ -105,6 +106,21 @@ Result<std::string> export_scope(const CommandLine& line, const std::string& sco
     return line.json() ? server::json_text(file) + "\n" : to_yaml(file);
 }
 
+Result<std::string> export_users(const CommandLine& line) {
+    MR_TRY(const auto client, connect(line));
+    MR_TRY(const server::UserListing listing, list_server_users(*client));
+    if (!listing.state.damage().empty()) return Error{ErrorCode::kFailedPrecondition, listing.state.damage()};
+    EntryKeys file{{"users", EntryKeys::object()}};
+    for (const auto& [name, user] : listing.users.all()) {
+        if (listing.in_file.contains(name)) continue;
+        if (is_utf8(name))
+            file["users"].get_ref<EntryKeys::object_t&>().emplace_back(name, server::keys_of(*user));
+        else
+            remark(line, "the file lacks user " + TableText{}.field(name) + ", because its name is not UTF-8");
+    }
+    return line.json() ? server::json_text(file) + "\n" : to_yaml(file);
+}
+
 }  // namespace
 
 EntryKeys keys_of(const StreamSetup& stream) {
@@ -186,17 +202,22 @@ EntryKeys keys_of(const TableSetup& table) {
 }
 
 void add_export_command(CLI::App& root, CommandLine& line) {
-    CLI::App* command = root.add_subcommand("export", "Print a scope's set-up as YAML, for 'millrace apply'");
+    CLI::App* command =
+        root.add_subcommand("export", "Print a scope's set-up or the users as YAML, for 'millrace apply'");
     const auto scope = std::make_shared<std::string>();
-    command->add_option("SCOPE", *scope, "The scope")->required();
+    const auto users = std::make_shared<bool>(false);
+    CLI::Option* of_scope = command->add_option("SCOPE", *scope, "The scope");
+    command->add_flag("--users", *users, "Print the stored users instead, without passwords")->excludes(of_scope);
     add_client_options(*command, line);
     command->footer(
         "The file has streams, topics, reader groups, queues, tables and schemas, but no events or positions.\n"
-        "Examples:\n  millrace export shop > shop.yaml");
-    command->callback([&line, scope] {
-        line.action = [&line, scope] {
-            if (const auto legal = check_user_name("scope", *scope); !legal) return fail_usage(line, legal.error());
-            const Result<std::string> text = export_scope(line, *scope);
+        "Examples:\n  millrace export shop > shop.yaml\n  millrace export --users > users.yaml");
+    command->callback([&line, scope, users, of_scope] {
+        if (!*users && of_scope->empty()) throw CLI::RequiredError{"SCOPE"};
+        line.action = [&line, scope, users] {
+            if (const auto legal = check_user_name("scope", *scope); !legal && !*users)
+                return fail_usage(line, legal.error());
+            const Result<std::string> text = *users ? export_users(line) : export_scope(line, *scope);
             if (!text) return fail(line, text.error());
             return print_line(line, text->substr(0, text->size() - 1)) ? kDone : kFailed;
         };

@@ -21,6 +21,7 @@
 #include "cli/commands/stream_policy.h"
 #include "cli/commands/stream_scale.h"
 #include "cli/registry_call.h"
+#include "common/auth/roles.h"
 #include "common/base/text.h"
 #include "common/base/text_file.h"
 #include "common/config/nearest.h"
@@ -29,6 +30,7 @@
 #include "common/schema/schema_files.h"
 #include "segmentstore/groups/group_settings.h"
 #include "server/frontend/share_creation.h"
+#include "server/frontend/users.h"
 
 namespace millrace::cli {
 namespace {
@@ -121,6 +123,28 @@ Result<GroupConfig::Subscription> subscription_in(const YamlNode& entry, bool ma
                                       : "'subscriber' takes true or false");
 }
 
+Result<UserSetup> read_user(const YamlNode& entry, const std::filesystem::path& directory) {
+    UserSetup user{entry.place, entry.key};
+    std::vector<std::string> lists{"rules", "login", "acls"};
+    for (const auth::GrantOption& option : auth::grant_options()) lists.emplace_back(option.name);
+    CLI::App options;
+    options.add_option("--password-file", user.password_file);
+    options.add_option("--scram", user.scram);
+    MR_TRY_VOID(parse_keys(entry, options, lists));
+    if (!user.password_file.empty()) user.password_file = directory / user.password_file;
+    for (const std::string& key : lists) {
+        const YamlNode& node = entry[key];
+        if (node.is_null()) continue;
+        // An unset variable of a template must not pass for an empty list.
+        if (node.kind != kList) MR_TRY_VOID(node.expect(kScalar));
+        MR_TRY(const auto items, node.kind == kList ? names_in(node) : std::span{&node, 1});
+        std::vector<std::string>& values = user.keys[key];
+        for (const YamlNode& item : items) values.push_back(item.text);
+    }
+    MR_TRY_VOID(at_place(user.place, server::user_of_keys(user.name, user.keys, nullptr)));
+    return user;
+}
+
 // Collects the documents of one scope.
 struct ScopeReader {
     const CommandLine& line;
@@ -138,7 +162,7 @@ struct ScopeReader {
                                                            {"schemas", &ScopeReader::read_subject}}};
         CLI::App options;
         options.add_option("--scope", scope.name);
-        std::vector<std::string> others{"compatibility"};
+        std::vector<std::string> others{"compatibility", "users"};
         for (const Section& section : kSections) others.emplace_back(section.first);
         MR_TRY_VOID(parse_keys(document, options, others));
         scope.place = document["scope"].place;
@@ -403,21 +427,32 @@ Result<std::string> load_yaml(const std::string& source) {
 
 }  // namespace
 
-Result<std::vector<ScopeSetup>> read_scope_file(const CommandLine& line, const std::string& path) {
+Result<FileSetup> read_scope_file(const CommandLine& line, const std::string& path) {
     MR_TRY(const std::string text, load_yaml(path == "-" ? "/dev/stdin" : path));
     MR_TRY(const std::vector<YamlNode> documents, parse_yaml(path == "-" ? "stdin" : path, text));
     if (documents.empty()) return Error{ErrorCode::kInvalidArgument, path + " is empty. Begin it with 'scope: NAME'"};
     std::map<std::string, ScopeReader> readers;
+    const ScopeReader fresh{line, std::filesystem::path{path}.parent_path()};
+    FileSetup setup;
+    std::set<std::string> users;
     for (const YamlNode& document : documents) {
-        const ScopeReader fresh{line, std::filesystem::path{path}.parent_path()};
+        MR_TRY_VOID(document["users"].expect(kMapping));
+        for (const YamlNode& entry : document["users"].items()) {
+            if (!users.insert(entry.key).second)
+                return entry.mistake("the file has user " + config::shown(entry.key) + " already");
+            MR_TRY(setup.users.emplace_back(), read_user(entry, fresh.directory));
+        }
+        const auto needs_scope = [](const YamlNode& item) {
+            return item.key != "users" && !item.key.starts_with("x-");
+        };
+        if (!document["users"].place.empty() && std::ranges::none_of(document.items(), needs_scope)) continue;
         MR_TRY_VOID(readers.emplace(document["scope"].text, fresh).first->second.read(document));
     }
-    std::vector<ScopeSetup> scopes;
     for (auto& [name, reader] : readers) {
         MR_TRY_VOID(reader.open_letters_topics());
-        scopes.push_back(std::move(reader.scope));
+        setup.scopes.push_back(std::move(reader.scope));
     }
-    return scopes;
+    return setup;
 }
 
 }  // namespace millrace::cli

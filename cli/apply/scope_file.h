@@ -4,6 +4,7 @@
 // (docs/use/apply.md). An entry's `place` is its FILE:LINE.
 #pragma once
 
+#include <map>
 #include <set>
 #include <string>
 #include <vector>
@@ -70,6 +71,19 @@ struct ScopeSetup {
     std::vector<SubjectSetup> subjects{};
 };
 
+struct UserSetup {
+    std::string place;
+    std::string name;
+    std::map<std::string, std::vector<std::string>> keys{};  // see server::user_of_keys()
+    std::string password_file{};
+    bool scram = false;
+};
+
+struct FileSetup {
+    std::vector<ScopeSetup> scopes;
+    std::vector<UserSetup> users;
+};
+
 // Starts an error with the place that caused it.
 template <class T>
 Result<T> at_place(const std::string& place, Result<T> result) {
@@ -77,6 +91,6 @@ Result<T> at_place(const std::string& place, Result<T> result) {
 }
 
 // Finds every mistake that needs no server. "-" is stdin.
-Result<std::vector<ScopeSetup>> read_scope_file(const CommandLine& line, const std::string& path);
+Result<FileSetup> read_scope_file(const CommandLine& line, const std::string& path);
 
 }  // namespace millrace::cli

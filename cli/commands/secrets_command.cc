@@ -102,6 +102,7 @@ Result<std::vector<IssuedFile>> issue_files(const IssueRequest& request, const s
     for (const auto& [name, path] :
          {std::pair{server::secrets::kUsers, users},
           std::pair{server::secrets::kTokenKey, path_in(directory, server::secrets::kTokenKey)},
+          std::pair{server::secrets::kUsersKey, path_in(directory, server::secrets::kUsersKey)},
           std::pair{server::secrets::kZooKeeperPassword, path_in(directory, server::secrets::kZooKeeperPassword)}}) {
         // Servers that use only TLS have none of these files.
         if (!server::secrets::exists(path)) continue;
@@ -136,10 +137,9 @@ int issue_certificate(const CommandLine& line, const IssueRequest& request) {
     const Result<tls::CertificateFacts> facts = tls::describe(files->back().contents);
     if (!facts) return fail(line, facts.error());
     if (const Result<void> written = write_issued(request.out, *files); !written) return fail(line, written.error());
-    const std::string next = request.user
-                                 ? "The user needs a line in the users file, and then connects with --profile " +
-                                       path_in(request.out, "profile")
-                                 : "Copy the directory to the machine, and name it there with --secrets-dir";
+    const std::string next = request.user ? "Add the user with 'millrace user add'; it then connects with --profile " +
+                                                path_in(request.out, "profile")
+                                          : "Copy the directory to the machine, and name it there with --secrets-dir";
     return report_done(line, "issued '" + path_in(request.out, files->back().name) + "', valid until " +
                                  tls::date_text(facts->not_after) + "\n" + next);
 }
@@ -175,11 +175,8 @@ void add_secrets_issue(CLI::App& parent, CommandLine& line) {
         ->capture_default_str();
     for (const config::SettingBase* setting : request->settings.all()) add_setting_flag(*command, line, *setting);
     command->footer(
-        "With --node, the new directory is a complete secrets-dir for that machine: it has the certificate, and "
-        "copies\n"
-        "of ca.pem, token.key, users and zookeeper.password, but not ca.key. With --user, it has the certificate and "
-        "a\n"
-        "profile.\n"
+        "With --node, the new directory is a complete secrets-dir for that machine: it has the certificate, and\n"
+        "copies of all that a server needs, but not ca.key. With --user, it has the certificate and a profile.\n"
         "Examples:\n"
         "  millrace secrets issue --secrets-dir ./secrets --node node1.example.org,10.0.0.1 --out ./node1\n"
         "  millrace secrets issue --secrets-dir ./secrets --user ann --out ./ann --days 90");

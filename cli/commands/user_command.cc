@@ -7,20 +7,23 @@
 #include <CLI/CLI.hpp>
 #include <nlohmann/json.hpp>
 
+#include "cli/client_login.h"
+#include "cli/client_profile.h"
 #include "cli/commands/user_command_io.h"
 #include "cli/render/text_table.h"
 #include "cli/settings_options.h"
 #include "common/auth/roles.h"
 #include "common/base/text.h"
 #include "server/frontend/json_text.h"
+#include "server/os/machine.h"
 #include "server/settings/users_file_settings.h"
 
 namespace millrace::cli {
 namespace {
 
 struct UserArguments {
-    server::UsersFileSettings place;
-    std::string path;  // the users file that `place` names
+    server::UsersFileSettings files;
+    UsersPlace place;
     std::optional<std::string> name;
 
     std::optional<std::string> password_file;
@@ -71,69 +74,37 @@ std::string logins_as_text(const auth::User& user) {
     return usable.empty() ? "none" : join(auth::login_method_names(usable), ",");
 }
 
-struct NewPassword {
-    std::optional<auth::PasswordHash> hash;
-    std::string generated;  // empty unless the command made the password up
-    std::string text;
-};
-
-Result<NewPassword> new_password_of(const CommandLine& line, const UserArguments& arguments) {
-    NewPassword made;
-    if (arguments.no_password) return made;
-    if (arguments.generate) {
-        made.text = made.generated = auth::generate_password();
-        made.hash = auth::PasswordHash::of(made.generated);
-        return made;
-    }
-    MR_TRY(const std::string password, read_new_password(arguments.password_file));
+Result<auth::PasswordChange> new_password_of(const CommandLine& line, const UserArguments& arguments) {
+    using enum auth::PasswordChange::Kind;
+    if (arguments.drop_old || arguments.no_password)
+        return auth::PasswordChange{arguments.drop_old ? kDropOld : kRemove};
+    MR_TRY(std::string password,
+           arguments.generate ? auth::generate_password() : read_new_password(arguments.password_file));
     if (password.size() < 8) remark(line, "a password of fewer than 8 characters is easy to guess");
-    made.hash = auth::PasswordHash::of(password);
-    made.text = password;
-    return made;
-}
-
-Result<void> put_password(auth::User& user, const NewPassword& password, const UserArguments& arguments) {
-    if (arguments.keep_old && !user.password)
-        return Error{ErrorCode::kFailedPrecondition, "user " + user.name + " has no password to keep"};
-    if (arguments.keep_old && user.old_password)
-        return Error{ErrorCode::kFailedPrecondition,
-                     "user " + user.name + " has two passwords already; end that rotation with --drop-old"};
-    const bool uses_scram = arguments.scram || !user.scram.empty();
-    user.old_password = arguments.keep_old ? user.password : std::nullopt;
-    user.password = password.hash;
-    user.drop_stale_secrets();
-    if (!uses_scram || !user.password) return ok();
-    // The server sends the salt before it knows which password the client has.
-    const auth::ScramSalt salt = user.scram.empty() ? auth::ScramSalt::random() : user.scram.front().salt;
-    user.scram.push_back(auth::ScramKeys::of(password.text, *user.password, salt));
-    return ok();
+    return auth::PasswordChange{arguments.keep_old ? kSetBeside : kSet, std::move(password), arguments.scram};
 }
 
 std::string password_as_text(const auth::User& user) {
-    if (!user.password) return "no";
+    if (!user.password) return user.scram.empty() ? "no" : "scram";
     const std::string text = user.password->rounds < auth::kDefaultHashRounds ? "weak hash" : "yes";
     return text + (user.old_password ? ",old" : "") + (user.scram.empty() ? "" : ",scram");
 }
 
-Result<auth::User> existing_user(const UsersFile& file, const UserArguments& arguments) {
-    if (const auto user = file.users.find(*arguments.name)) return *user;
-    return Error{ErrorCode::kNotFound, "'" + arguments.path + "' has no user " + *arguments.name};
+Result<auth::Users> change_user(const UserArguments& arguments, std::function<Result<void>(auth::User&)> change) {
+    return edit_user(arguments.place, {.name = *arguments.name, .change = std::move(change)});
 }
 
-Result<auth::Users> change_user(const UserArguments& arguments,
-                                const std::function<Result<void>(auth::User&)>& change) {
-    return edit_users_file(arguments.path, false, [&](const UsersFile& file) -> Result<std::string> {
-        MR_TRY(auth::User user, existing_user(file, arguments));
-        MR_TRY_VOID(change(user));
-        return auth::with_user(file.text, user);
-    });
+// This first look spares the operator a needless password prompt.
+Result<void> look_before(const UserArguments& arguments, const UserEdit& edit) {
+    MR_TRY(const server::UserListing now, read_users(arguments.place));
+    return check_edit(arguments.place, now.users, edit);
 }
 
 nlohmann::ordered_json user_as_json(const auth::User& user) {
     auto rules = nlohmann::ordered_json::array();
-    for (const auth::Rule& rule : user.rules) rules.push_back(rule.to_string());
+    for (const auth::Rule& rule : user.own_rules()) rules.push_back(rule.to_string());
     return {{"user", user.name},
-            {"has_password", user.password.has_value()},
+            {"has_password", user.has_password()},
             {"rules", std::move(rules)},
             {"login", auth::login_method_names(user.usable_logins())},
             {"has_old_password", user.old_password.has_value()},
@@ -159,9 +130,8 @@ std::string rules_as_sentence(const auth::User& user) {
 }
 
 void remark_if_no_administrator(const CommandLine& line, const auth::Users& users) {
-    const bool has_one = std::ranges::any_of(users.all(), [](const auto& entry) {
-        return auth::permission_on(entry.second->rules, auth::root_resource()) == Permission::kReadUpdate;
-    });
+    const bool has_one =
+        std::ranges::any_of(users.all(), [](const auto& entry) { return entry.second->is_administrator(); });
     if (!has_one) remark(line, "the file has no administrator; 'millrace user grant NAME --admin' makes one");
 }
 
@@ -193,62 +163,45 @@ int add_user(const CommandLine& line, const UserArguments& arguments) {
     if (!roles) return fail_usage(line, roles.error());
     const auto logins = logins_of(arguments);
     if (!logins) return fail_usage(line, logins.error());
-    // A new file in a secrets directory would keep the server from making its administrator there.
-    const bool may_create = !arguments.place.users_file->text.empty();
-    const Error exists{ErrorCode::kAlreadyExists,
-                       "user " + *arguments.name + " already exists; use 'millrace user passwd' or 'grant'"};
-    // This first look spares the operator a needless password prompt.
-    const auto before = read_users_file(arguments.path, may_create);
-    if (!before && before.error().is(ErrorCode::kNotFound))
-        return fail(
-            line, {ErrorCode::kNotFound, before.error().detail() + "; start the server once with --security on, or run "
-                                                                   "'millrace secrets init'"});
-    if (!before) return fail(line, before.error());
-    if (before->users.find(*arguments.name)) return fail(line, exists);
-
+    UserEdit edit{UserEdit::Kind::kAdd, *arguments.name, [&](auth::User& user) {
+                      user.logins = *logins;
+                      for (const auth::Role& role : *roles) auth::grant(user.rules, role);
+                      return ok();
+                  }};
+    const Result<void> is_free = look_before(arguments, edit);
+    if (!is_free && is_free.error().is(ErrorCode::kNotFound)) {
+        return fail(line, {ErrorCode::kNotFound, is_free.error().detail() +
+                                                     "; start the server once with --security on, or run "
+                                                     "'millrace secrets init'"});
+    }
+    if (!is_free) return fail(line, is_free.error());
     const auto password = new_password_of(line, arguments);
     if (!password) return fail_usage(line, password.error());
-    auth::User user{*arguments.name, std::nullopt, {}, *logins};
-    if (auto put = put_password(user, *password, arguments); !put) return fail(line, put.error());
-    for (const auth::Role& role : *roles) auth::grant(user.rules, role);
-    const auto after = edit_users_file(arguments.path, may_create, [&](const UsersFile& file) -> Result<std::string> {
-        if (file.users.find(user.name)) return exists;
-        return auth::with_user(file.text, user);
-    });
+    edit.password = *password;
+    const auto after = edit_user(arguments.place, edit);
     if (!after) return fail(line, after.error());
+    const auth::User& user = *after->find(edit.name);
     remark_if_prefixes_overlap(line, *after, user.name, *roles);
-    const std::string rules = password->generated.empty() ? ", with " + rules_as_sentence(user) : "";
-    return report_user(line, user, "user " + user.name + " added" + rules, password->generated);
-}
-
-int drop_old_password(const CommandLine& line, const UserArguments& arguments) {
-    const auto after = change_user(arguments, [](auth::User& user) {
-        user.old_password.reset();
-        user.drop_stale_secrets();
-        return ok();
-    });
-    if (!after) return fail(line, after.error());
-    return report_user(line, *after->find(*arguments.name), "user " + *arguments.name + " has no old password now");
+    if (arguments.generate) return report_user(line, user, "user " + user.name + " added", password->password);
+    return report_user(line, user, "user " + user.name + " added, with " + rules_as_sentence(user));
 }
 
 int set_user_password(const CommandLine& line, const UserArguments& arguments) {
-    if (arguments.drop_old) return drop_old_password(line, arguments);
-    const auto before = read_users_file(arguments.path, false);
-    if (!before) return fail(line, before.error());
-    if (const auto user = existing_user(*before, arguments); !user) return fail(line, user.error());
-
+    UserEdit edit{.name = *arguments.name};
+    if (const Result<void> exists = look_before(arguments, edit); !exists) return fail(line, exists.error());
     const auto password = new_password_of(line, arguments);
     if (!password) return fail_usage(line, password.error());
-    const auto after =
-        change_user(arguments, [&](auth::User& user) { return put_password(user, *password, arguments); });
+    edit.password = *password;
+    const auto after = edit_user(arguments.place, edit);
     if (!after) return fail(line, after.error());
-    if (password->hash && !after->find(*arguments.name)->may_log_in_with(auth::LoginMethod::kPassword))
+    const auth::User& user = *after->find(edit.name);
+    if (arguments.drop_old) return report_user(line, user, "user " + user.name + " has no old password now");
+    if (password->sets() && !user.may_log_in_with(auth::LoginMethod::kPassword))
         remark(line, "this user may not log in with a password; 'millrace user login' changes that");
-    if (*arguments.name == "admin" && arguments.place.secrets_path())
+    if (user.name == auth::kFirstUser && arguments.files.secrets_path())
         remark(line, "admin.profile uses the file admin.password, which still holds the old password");
-    return report_user(line, *after->find(*arguments.name),
-                       "password of user " + *arguments.name + (password->hash ? " changed" : " removed"),
-                       password->generated);
+    return report_user(line, user, "password of user " + user.name + (password->sets() ? " changed" : " removed"),
+                       arguments.generate ? password->password : "");
 }
 
 int set_user_logins(const CommandLine& line, const UserArguments& arguments) {
@@ -260,16 +213,13 @@ int set_user_logins(const CommandLine& line, const UserArguments& arguments) {
     });
     if (!after) return fail(line, after.error());
     const auth::User& user = *after->find(*arguments.name);
-    if (!user.password && user.may_log_in_with(auth::LoginMethod::kPassword))
+    if (!user.has_password() && user.may_log_in_with(auth::LoginMethod::kPassword))
         remark(line, "this user has no password; 'millrace user passwd' sets one");
     return report_user(line, user, "user " + user.name + " now has these login methods: " + logins_as_text(user));
 }
 
 int remove_user(const CommandLine& line, const UserArguments& arguments) {
-    const auto after = edit_users_file(arguments.path, false, [&](const UsersFile& file) -> Result<std::string> {
-        MR_TRY(const auth::User user, existing_user(file, arguments));
-        return auth::without_user(file.text, user.name);
-    });
+    const auto after = edit_user(arguments.place, {UserEdit::Kind::kRemove, *arguments.name});
     if (!after) return fail(line, after.error());
     remark_if_no_administrator(line, *after);
     return report_done(line, line.json() ? server::json_text({{"user", *arguments.name}, {"removed", true}})
@@ -277,22 +227,30 @@ int remove_user(const CommandLine& line, const UserArguments& arguments) {
 }
 
 int list_users(const CommandLine& line, const UserArguments& arguments) {
-    const auto file = read_users_file(arguments.path, false);
-    if (!file) return fail(line, file.error());
+    const auto listing = read_users(arguments.place);
+    if (!listing) return fail(line, listing.error());
     if (arguments.name) {
-        if (const auto user = existing_user(*file, arguments); !user) return fail(line, user.error());
+        const Result<void> exists = check_edit(arguments.place, listing->users, {.name = *arguments.name});
+        if (!exists) return fail(line, exists.error());
     }
-    for (const std::string& warning : file->users.warnings()) remark(line, warning);
+    for (const std::string& warning : listing->users.warnings()) remark(line, warning);
+    if (!listing->state.damage().empty()) remark(line, listing->state.damage());
+    if (listing->state.is_suspended()) remark(line, "the stored users are suspended until 'millrace user resume'");
     auto json = nlohmann::ordered_json::array();
     std::vector<std::vector<std::string>> rows{{"USER", "PASSWORD", "RULES", "LOGIN"}};
-    for (const auto& [name, user] : file->users.all()) {
+    if (arguments.place.client) rows.back().emplace_back("KEPT");
+    for (const auto& [name, user] : listing->users.all()) {
         if (arguments.name && name != *arguments.name) continue;
         json.push_back(user_as_json(*user));
         rows.push_back({name, password_as_text(*user), "-",
                         user->logins || name == auth::kFirstUser ? logins_as_text(*user) : "any"});
-        for (std::size_t i = 0; i < user->rules.size(); ++i) {
-            if (i > 0) rows.emplace_back(4);
-            rows.back()[2] = user->rules[i].to_string();
+        if (arguments.place.client) json.back()["kept"] = rows.back().emplace_back(listing->home_of(name));
+        std::vector<std::string> rules;
+        for (const auth::Rule& rule : user->own_rules()) rules.push_back(rule.to_string());
+        for (const auth::Acl& acl : user->acls) json.back()["acls"].push_back(rules.emplace_back(acl.to_string()));
+        for (std::size_t i = 0; i < rules.size(); ++i) {
+            if (i > 0) rows.emplace_back(rows.front().size());
+            rows.back()[2] = rules[i];
         }
     }
     return print_line(line, line.json() ? server::json_text(json) : format_table(rows)) ? kDone : kFailed;
@@ -349,11 +307,39 @@ int revoke_from_user(const CommandLine& line, const UserArguments& arguments) {
     return change_user_rules(line, arguments, false);
 }
 
-int run_user_action(const CommandLine& line, UserArguments& arguments, UserAction action) {
-    if (auto loaded = load_settings(line, arguments.place); !loaded) return fail_usage(line, loaded.error());
-    const auto path = arguments.place.users_path();
-    if (!path) return fail_usage(line, path.error());
-    arguments.path = *path;
+// A command that names the server's files edits the users file. The environment of a container may name both those
+// and a profile, and then the file's users stay there, while all others are stored.
+Result<void> choose_place(CommandLine& line, UserArguments& arguments) {
+    MR_TRY_VOID(load_settings(line, arguments.files));
+    const server::UsersFileSettings& files = arguments.files;
+    if (const Result<std::string> path = files.users_path()) {
+        const auto& source = !files.users_file->text.empty()    ? files.users_file
+                             : !files.secrets_dir->text.empty() ? files.secrets_dir
+                                                                : files.data_dir;
+        const bool has_flag = std::ranges::any_of(
+            line.flags, [](const auto& flag) { return flag.first == "controller" || is_login_setting(flag.first); });
+        if (has_flag && source.origin() == config::Origin::kFlag)
+            return Error{ErrorCode::kInvalidArgument, source.flag() + " edits a file, and so takes no server or login"};
+        const bool has_profile = std::ranges::any_of(environment_variables(), [&line](const auto& variable) {
+            return variable.first == line.client.profile.variable() && !variable.second.empty();
+        });
+        bool uses_file = !has_flag && (source.origin() != config::Origin::kVariable || !has_profile);
+        if (!uses_file && arguments.name) {
+            const Result<UsersFile> file = read_users_file(*path, true);
+            uses_file = file && file->users.find(*arguments.name);
+        }
+        // A new file in a secrets directory would keep the server from making its administrator there.
+        arguments.place = {nullptr, *path, line.command == "user add" && !files.users_file->text.empty()};
+        if (uses_file) return load_settings(line, line.client);
+    }
+    line.settings = &line.client;
+    MR_TRY_VOID(load_client_settings(line));
+    MR_TRY_VOID(prepare_connection(line.client));
+    MR_TRY(arguments.place.client, connect(line));
+    return ok();
+}
+
+int run_user_action(CommandLine& line, UserArguments& arguments, UserAction action) {
     // A user who may not use a password needs no prompt for one.
     if (!arguments.logins.empty() && std::ranges::count(arguments.logins, "password") == 0 && !arguments.generate &&
         !arguments.password_file && !arguments.scram)
@@ -368,6 +354,7 @@ int run_user_action(const CommandLine& line, UserArguments& arguments, UserActio
         arguments.name = auth::spelled_login_name(*arguments.name);
         if (auto checked = auth::check_login_name(*arguments.name); !checked) return fail_usage(line, checked.error());
     }
+    if (auto chosen = choose_place(line, arguments); !chosen) return fail_usage(line, chosen.error());
     return action(line, arguments);
 }
 
@@ -407,14 +394,18 @@ void add_role_options(CLI::App& command, UserArguments& arguments) {
 }  // namespace
 
 void add_user_commands(CLI::App& root, CommandLine& line) {
-    CLI::App* user = root.add_subcommand("user", "Manage users and their permissions in the server's users file");
+    CLI::App* user = root.add_subcommand("user", "Manage users and their permissions");
     user->require_subcommand(1);
     const auto arguments = std::make_shared<UserArguments>();
     const auto add_command = [&](const char* name, const char* about, UserAction action, const std::string& examples) {
         CLI::App* command = user->add_subcommand(name, about);
         add_text_option(*command, "NAME", arguments->name, "The user's name")->required(action != list_users);
-        if (action == add_user || action == set_user_password)
+        add_client_options(*command, line);
+        if (action == add_user || action == set_user_password) {
+            // Here this option names the new password. The caller's own comes from its profile or the environment.
+            command->remove_option(command->get_option("--password-file"));
             add_password_options(*command, *arguments, action == set_user_password);
+        }
         if (action == add_user || action == set_user_logins) {
             command
                 ->add_option(
@@ -427,30 +418,31 @@ void add_user_commands(CLI::App& root, CommandLine& line) {
         }
         if (action == add_user || action == grant_to_user || action == revoke_from_user)
             add_role_options(*command, *arguments);
-        for (const config::SettingBase* setting : arguments->place.all()) add_setting_flag(*command, line, *setting);
-        add_output_option(*command, line);
-        command->footer("Works on the file, which a running server reloads within two seconds.\nExamples:\n" +
-                        examples);
+        const server::UsersFileSettings& files = arguments->files;
+        for (const auto* setting : {&files.data_dir, &files.secrets_dir, &files.users_file})
+            add_setting_flag(*command, line, *setting);
+        command->footer("Calls the server, unless an option or --config names its files.\nExamples:\n" + examples);
         command->callback([&line, arguments, action] {
+            line.settings = nullptr;
             line.action = [&line, arguments, action] { return run_user_action(line, *arguments, action); };
         });
     };
     add_command("add", "Add a user", add_user,
-                "  millrace user add ann --write shop --data-dir data\n"
-                "  millrace user add reports --read shop/orders --generate --data-dir data");
-    add_command("remove", "Remove a user", remove_user, "  millrace user remove ann --data-dir data");
+                "  millrace user add ann --write shop\n  millrace user add reports --read shop/orders --generate");
+    add_command("remove", "Remove a user", remove_user, "  millrace user remove ann");
     add_command("list", "List all users, or one, with their rules", list_users,
-                "  millrace user list --data-dir data\n  millrace user list ann --users-file users --output json");
+                "  millrace user list\n  millrace user list ann --users-file users --output json");
     add_command("passwd", "Change or remove a user's password", set_user_password,
-                "  millrace user passwd ann --data-dir data\n"
-                "  millrace user passwd ann --password-file ann.password --config /etc/millrace.conf");
+                "  millrace user passwd ann\n"
+                "  millrace user passwd admin --password-file admin.password --config /etc/millrace.conf");
     add_command("login", "Choose how a user may log in", set_user_logins,
-                "  millrace user login ann --login password,certificate --data-dir data");
+                "  millrace user login ann --login password,certificate");
     add_command("grant", "Give a user more permissions", grant_to_user,
-                "  millrace user grant ann --read logs --append logs/audit --data-dir data\n"
-                "  millrace user grant ann --rule 'prn::/scope:logs/stream:secret*,NONE' --data-dir data");
+                "  millrace user grant ann --read logs --append logs/audit\n"
+                "  millrace user grant ann --rule 'prn::/scope:logs/stream:secret*,NONE'");
     add_command("revoke", "Take back what 'add' or 'grant' gave with the same options", revoke_from_user,
-                "  millrace user revoke ann --append logs/audit --data-dir data");
+                "  millrace user revoke ann --append logs/audit");
+    add_stored_user_commands(*user, line);
 }
 
 }  // namespace millrace::cli

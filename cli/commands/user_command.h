@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// millrace user: edits the server's users file.
+// millrace user: shows and changes users, at a server or in its users file.
 #pragma once
 
 #include "cli/command.h"
@@ -8,5 +8,7 @@
 namespace millrace::cli {
 
 void add_user_commands(CLI::App& root, CommandLine& line);
+// Adds `import` and `resume` to the command `user`.
+void add_stored_user_commands(CLI::App& parent, CommandLine& line);
 
 }  // namespace millrace::cli

@@ -12,7 +12,9 @@
 #include "cli/input/secret_file.h"
 #include "cli/render/saved_file.h"
 #include "cli/terminal.h"
+#include "client/core_of.h"
 #include "common/auth/text.h"
+#include "common/base/error_reasons.h"
 #include "common/base/text_file.h"
 #include "server/os/clocks.h"
 #include "server/os/files.h"
@@ -21,6 +23,7 @@ namespace millrace::cli {
 namespace {
 
 constexpr std::int64_t kUsersLockWaitNs = 60'000'000'000;
+constexpr int kUserEditsMax = 100;
 
 // The lock is on the directory, because each change replaces the file.
 Result<Descriptor> lock_directory_of_users(const std::string& path) {
@@ -57,6 +60,32 @@ Result<std::string> ask_twice_for_password() {
     if (!again) return auth::malformed("no password was typed; for a user without one, give --no-password");
     if (*again != *password) return auth::malformed("the two passwords differ");
     return *password;
+}
+
+// Returns nothing for a removal.
+Result<std::optional<auth::User>> edited_user(const UsersPlace& place, const auth::Users& users, const UserEdit& edit) {
+    MR_TRY_VOID(check_edit(place, users, edit));
+    if (edit.kind == UserEdit::Kind::kRemove) return std::optional<auth::User>{};
+    const auto now = users.find(edit.name);
+    auth::User user = now ? *now : auth::User{edit.name, std::nullopt, {}};
+    user.rules = user.own_rules();
+    if (edit.change) MR_TRY_VOID(edit.change(user));
+    MR_TRY_VOID(user.change_password(edit.password));
+    return std::optional{std::move(user)};
+}
+
+// The caller may lose its own access by the change, so this does not ask the server again.
+Result<auth::Users> edit_stored_user(const UsersPlace& place, const UserEdit& edit) {
+    MR_TRY(const server::UserListing before, read_users(place));
+    MR_TRY(std::optional<auth::User> user, edited_user(place, before.users, edit));
+    MR_TRY_VOID(change_server_users(*place.client,
+                                    user ? server::put_user(before.users.find(edit.name).get(), *user, edit.password)
+                                         : server::remove_user(edit.name)));
+    auth::Users after;
+    if (user) after.add(std::make_shared<const auth::User>(std::move(*user)));
+    for (const auto& [name, other] : before.users.all())
+        if (name != edit.name) after.add(other);
+    return after;
 }
 
 }  // namespace
@@ -99,12 +128,55 @@ Result<auth::Users> edit_users_file(const std::string& path, bool may_be_absent,
     return after;
 }
 
+Result<server::UserListing> list_server_users(Client& client) {
+    return client::call_core<server::UserListing>(
+        client, [](client::ClientCore& core) { return server::list_users(core.controller); });
+}
+
+Result<void> change_server_users(Client& client, const records::UsersChange& change) {
+    return client::call_core<void>(
+        client, [&change](client::ClientCore& core) { return server::change_users(core.controller, change); });
+}
+
+Result<server::UserListing> read_users(const UsersPlace& place) {
+    if (place.client) return list_server_users(*place.client);
+    MR_TRY(UsersFile file, read_users_file(place.path, place.may_create));
+    return server::UserListing{std::move(file.users)};
+}
+
+Result<void> check_edit(const UsersPlace& place, const auth::Users& users, const UserEdit& edit) {
+    const bool adds = edit.kind == UserEdit::Kind::kAdd;
+    if (adds == (users.find(edit.name) == nullptr)) return ok();
+    if (adds) {
+        return Error{ErrorCode::kAlreadyExists,
+                     "user " + edit.name + " already exists; use 'millrace user passwd' or 'grant'"};
+    }
+    return Error{ErrorCode::kNotFound,
+                 place.client ? "the server has no user " + edit.name
+                              : "'" + place.path + "' has no user " + edit.name +
+                                    ". For a stored user, name the server with --profile instead of its files"};
+}
+
+Result<auth::Users> edit_user(const UsersPlace& place, UserEdit edit) {
+    if (place.client) {
+        // The server computes the hash.
+        edit.password.hash = {auth::kDefaultHashRounds, "", "unknown"};
+        for (int edits = 1;; ++edits) {
+            Result<auth::Users> after = edit_stored_user(place, edit);
+            if (after || !after.error().is(ErrorReason::kChangedSincePreview) || edits == kUserEditsMax) return after;
+        }
+    }
+    if (edit.password.sets()) edit.password.hash = auth::PasswordHash::of(edit.password.password);
+    return edit_users_file(place.path, place.may_create, [&](const UsersFile& file) -> Result<std::string> {
+        MR_TRY(const std::optional<auth::User> user, edited_user(place, file.users, edit));
+        return user ? auth::with_user(file.text, *user) : auth::without_user(file.text, edit.name);
+    });
+}
+
 Result<std::string> read_new_password(const std::optional<std::string>& file) {
     const bool asks = !file && is_terminal(kStandardInput);
     MR_TRY(std::string password, asks ? ask_twice_for_password() : read_secret_line(file.value_or("/dev/stdin")));
-    if (password.size() > auth::kMaxPasswordBytes) return auth::malformed("the password is longer than 1,024 bytes");
-    if (password.find('\0') != std::string::npos)
-        return auth::malformed("the password contains a zero byte; save it as UTF-8 text");
+    MR_TRY_VOID(auth::check_new_password(password));
     return password;
 }
 

@@ -3,6 +3,7 @@
 
 #include <utility>
 
+#include "common/base/lines.h"
 #include "common/telemetry/log.h"
 
 namespace millrace::auth {
@@ -19,7 +20,11 @@ Result<void> refuse_emptied(std::string_view text) {
 AuthService::AuthService(const Runtime& runtime, const AuthOptions& options)
     : tokens_{runtime.clock, options.token_life}, authenticator_{runtime, tokens_, options.authenticator} {
     watchers_.emplace_back(runtime, "token key file", options.token_key_file, kMaxKeyFileBytes,
-                           [this](std::string_view text) { return tokens_.load_keys(text); });
+                           [this](std::string_view text) { return load_token_keys(text); });
+    if (!options.users_key_file.empty()) {
+        watchers_.emplace_back(runtime, "key of the stored users", options.users_key_file, kMaxKeyFileBytes,
+                               std::bind_front(&AuthService::load_users_keys, this), /*may_be_missing=*/true);
+    }
     if (!options.users_file.empty()) {
         watchers_.emplace_back(runtime, "users file", options.users_file, kMaxUsersFileBytes,
                                [this, path = options.users_file, on_users = options.on_users,
@@ -31,7 +36,7 @@ AuthService::AuthService(const Runtime& runtime, const AuthOptions& options)
                                                    {"reason", warning});
                                    is_first = false;
                                    if (on_users) on_users(users);
-                                   authenticator_.set_users(std::move(users));
+                                   directory_.set_file(std::move(users));
                                    return ok();
                                });
     }
@@ -44,6 +49,22 @@ AuthService::AuthService(const Runtime& runtime, const AuthOptions& options)
                                    return ok();
                                });
     }
+}
+
+Result<void> AuthService::load_token_keys(std::string_view text) {
+    MR_TRY_VOID(tokens_.load_keys(text));
+    derived_key_ = derived_users_key(text);
+    return load_users_keys(std::string{users_key_});
+}
+
+// The derived keys come last, so they seal only as long as there is no file.
+Result<void> AuthService::load_users_keys(std::string_view text) {
+    const bool has_key = ContentLines{text}.next();
+    if (!has_key && has_users_key()) return Error{ErrorCode::kInvalidArgument, "the file is missing or has no key"};
+    MR_TRY(SealKeys keys, SealKeys::parse(std::string{text} + "\n" + derived_key_));
+    users_key_ = has_key ? text : "";
+    directory_.set_keys(std::move(keys));
+    return ok();
 }
 
 Task<Result<std::unique_ptr<AuthService>>> AuthService::start(Runtime runtime, AuthOptions options) {

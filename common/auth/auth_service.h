@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "common/auth/authenticator.h"
+#include "common/auth/directory.h"
 #include "common/auth/file_watcher.h"
 #include "common/auth/key_fetcher.h"
 
@@ -28,6 +29,7 @@ struct ProviderKeys {
 struct AuthOptions {
     std::string users_file;  // empty for a server that only verifies tokens
     std::string token_key_file;
+    std::string users_key_file{};        // may be empty, or name no file; the keys then follow from the token keys
     std::vector<ProviderKeys> jwt_keys;  // by the provider's number in `authenticator`
     std::chrono::seconds token_life = kDefaultTokenLife;
     AuthenticatorOptions authenticator;
@@ -42,6 +44,8 @@ public:
 
     const TokenAuthority& tokens() const { return tokens_; }
     Authenticator& authenticator() { return authenticator_; }
+    Directory& directory() { return directory_; }
+    bool has_users_key() const { return !users_key_.empty(); }
 
     // Says which files or fetched keys are not in force, and why; for /health. Empty if all are.
     std::string trouble() const;
@@ -49,8 +53,14 @@ public:
 private:
     AuthService(const Runtime& runtime, const AuthOptions& options);
 
+    Result<void> load_token_keys(std::string_view text);
+    Result<void> load_users_keys(std::string_view text);
+
     TokenAuthority tokens_;
     Authenticator authenticator_;
+    Directory directory_{[this](Users users) { authenticator_.set_users(std::move(users)); }};
+    std::string users_key_;    // the text of its file
+    std::string derived_key_;  // see derived_users_key()
     std::list<FileWatcher> watchers_;
     std::list<KeyFetcher> fetchers_;
 };

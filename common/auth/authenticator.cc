@@ -62,6 +62,8 @@ std::vector<std::string> secrets_of(const User& user) {
     std::vector<std::string> digests;
     for (const auto* const hash : {&user.password, &user.old_password})
         if (*hash) digests.push_back(encode_hex(hmac_sha512("login", (*hash)->to_string()).substr(0, 8)));
+    for (std::size_t i = 0; !user.password && i < user.scram.size(); ++i)
+        digests.push_back(encode_hex(hmac_sha512("login", user.scram[i].to_string()).substr(0, 8)));
     return digests;
 }
 
@@ -174,14 +176,16 @@ public:
         const auto pass = gate_.enter();
         if (!pass) co_return Error{ErrorCode::kUnavailable, "the server is stopping"};
         Checked checked = co_await check(credentials);
+        defer_in_gap(checked);
         if (is_attempt) record(checked, credentials.peer);
         co_return std::move(checked.result);
     }
 
-    Task<ScramSalt> scram_salt(std::string name) const {
+    Task<ScramSalt> scram_salt(std::string name, ScramHash hash) const {
         const ScramSalt decoy{tokens_.decoy_for(name)};
         const auto user = users_.find(name);
-        co_return user && !user->scram.empty() ? user->scram.front().salt : decoy;
+        const ScramKeys* const keys = user ? user->scram_for(hash) : nullptr;
+        co_return keys != nullptr ? keys->salt : decoy;
     }
 
     Task<Result<ScramLogin>> check_scram(std::string name, ScramProof proof, std::string peer) {
@@ -200,6 +204,7 @@ public:
                 "the user name or the password is wrong, or the password was not set with 'millrace user passwd "
                 "--scram'");
         }
+        defer_in_gap(checked);
         record(checked, peer);
         MR_CO_TRY(login.identity, std::move(checked.result));
         co_return login;
@@ -241,6 +246,14 @@ private:
         co_return Checked{metrics_.password, shown_name(header->user), std::move(identity)};
     }
 
+    // Clients give up after kUnauthenticated, although their user may be among those that are missing for now.
+    void defer_in_gap(Checked& checked) const {
+        if (checked.result || users_.gap().empty() || &checked.method == &metrics_.none ||
+            &checked.method == &metrics_.node || !checked.result.error().is(ErrorCode::kUnauthenticated))
+            return;
+        checked.result = Error{ErrorCode::kUnavailable, checked.result.error().detail() + ", or " + users_.gap()};
+    }
+
     void record(const Checked& checked, const std::string& peer) {
         count_and_log(checked, peer);
         if (!checked.result || checked.result->node || !audit::is_on()) return;
@@ -258,7 +271,7 @@ private:
     std::string shown_name(const std::string& name) const { return users_.find(name) ? name : "(unknown)"; }
 
     std::string ticket_of(const std::string& name, const ScramKeys& keys) const {
-        return std::string{kScramScheme} + name + ":" + encode_hex(digest_of(keys.stored.front() + name));
+        return std::string{kScramScheme} + name + ":" + encode_hex(digest_of(keys.stored[0] + keys.stored[1] + name));
     }
 
     Checked by_ticket(std::string_view ticket) const {
@@ -359,6 +372,8 @@ private:
     // Adds the rules of the roles to those of the user. With a role, the user needs no line of its own.
     std::shared_ptr<const User> with_roles(const std::string& subject, const std::vector<std::string>& roles) const {
         std::shared_ptr<const User> own = users_.find(subject);
+        // A missing user may have a denial, which would beat its roles.
+        if (!own && !users_.gap().empty()) return nullptr;
         std::optional<User> sum;
         std::uint16_t number = 0;
         for (const std::string& name : roles) {
@@ -366,7 +381,8 @@ private:
             if (!role) continue;
             if (!sum) sum = own ? *own : User{spelled_login_name(subject), std::nullopt, {}};
             ++number;
-            for (const Rule& rule : role->rules) sum->rules.push_back({rule.pattern, rule.permission, number});
+            for (const Rule& rule : role->rules)
+                sum->rules.push_back({rule.pattern, rule.permission, number, rule.acl});
         }
         if (!sum || !check_login_name(sum->name)) return own;
         return std::make_shared<const User>(std::move(*sum));
@@ -464,8 +480,8 @@ Task<Result<Identity>> Authenticator::check_again(Credentials credentials, Ident
     co_return co_await on(state_->executor(), [&] { return state_->authenticate(std::move(credentials), false); });
 }
 
-Task<ScramSalt> Authenticator::scram_salt(std::string name) {
-    co_return co_await on(state_->executor(), [&] { return state_->scram_salt(std::move(name)); });
+Task<ScramSalt> Authenticator::scram_salt(std::string name, ScramHash hash) {
+    co_return co_await on(state_->executor(), [&] { return state_->scram_salt(std::move(name), hash); });
 }
 
 Task<Result<ScramLogin>> Authenticator::check_scram(std::string name, ScramProof proof, std::string peer) {

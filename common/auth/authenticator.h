@@ -98,7 +98,7 @@ public:
     // result, with which a changed password needs no slow hash.
     Task<Result<Identity>> check_again(Credentials credentials, Identity before);
     // A user who is unknown or has no SCRAM keys gets a salt too, so that the answer shows nothing.
-    Task<ScramSalt> scram_salt(std::string name);
+    Task<ScramSalt> scram_salt(std::string name, ScramHash hash = ScramHash::kSha256);
     // Errors: as authenticate().
     Task<Result<ScramLogin>> check_scram(std::string name, ScramProof proof, std::string peer);
     // The user as it is now, or null if a login with this proof would fail now. It never waits.

@@ -333,6 +333,15 @@ TEST_F(Auth, ManyAddressesCannotKeepAFamiliarUserOut) {
     EXPECT_EQ(outcome(flood[60]), "deferred");
 }
 
+TEST_F(Auth, ClientsRetryWhileStoredUsersAreMissing) {
+    Users users = *Users::parse(line("ann", "a"));
+    users.set_gap("they are suspended");
+    authenticator.set_users(std::move(users));
+    EXPECT_EQ(ask(basic("ann:a")), "ann");
+    EXPECT_EQ(ask(basic("bob:b")), "deferred");
+    EXPECT_EQ(ask({"", "", ""}), "refused");
+}
+
 TEST_F(Auth, LogShowsNoSecret) {
     EXPECT_EQ(ask(basic("hunter2:hunter3")), "refused");
     EXPECT_EQ(hashes(), 1u);  // as for a user who exists
@@ -528,6 +537,10 @@ TEST_F(Auth, RolesAddUpAndProvidersKeepTheirNames) {
     EXPECT_EQ(gets(pods, pod + R"(,"a.b/groups":["writers"])"), "READ_APPEND");
     EXPECT_EQ(gets(provider, pod), "refused");
     EXPECT_EQ(gets(pods, R"("iss":"pods","aud":"m","sub":"web")"), "refused");
+    Users file = *Users::parse("writers::prn::*,READ_UPDATE;login=role");
+    file.set_gap("the stored user 'barred' is missing");
+    both.set_users(std::move(file));
+    EXPECT_EQ(person("barred", R"(["writers"])"), "refused");
     EXPECT_EQ(gets(pods, R"("iss":"people","aud":"m","sub":"barred")"), "refused");
     world.run([&] { return both.close(); });
 }

@@ -13,12 +13,14 @@ constexpr std::chrono::seconds kHungReadTime{10};
 
 }  // namespace
 
-FileWatcher::FileWatcher(Runtime runtime, std::string what, std::string path, std::size_t max_bytes, Apply apply)
+FileWatcher::FileWatcher(Runtime runtime, std::string what, std::string path, std::size_t max_bytes, Apply apply,
+                         bool may_be_missing)
     : runtime_{std::move(runtime)},
       what_{std::move(what)},
       path_{std::move(path)},
       max_bytes_{max_bytes},
-      apply_{std::move(apply)} {}
+      apply_{std::move(apply)},
+      may_be_missing_{may_be_missing} {}
 
 Task<Result<void>> FileWatcher::start() {
     auto contents = co_await read();
@@ -35,7 +37,11 @@ Task<void> FileWatcher::close() {
     co_await gate_.close();
 }
 
-Task<Result<std::string>> FileWatcher::read() { return load_text_file(runtime_.remote_disk, path_, max_bytes_); }
+Task<Result<std::string>> FileWatcher::read() {
+    Result<std::string> text = co_await load_text_file(runtime_.remote_disk, path_, max_bytes_);
+    if (!text && may_be_missing_ && text.error().is(ErrorCode::kNotFound)) co_return std::string{};
+    co_return text;
+}
 
 // Returns false once close() has begun.
 Task<bool> FileWatcher::pause(std::chrono::milliseconds duration) {

@@ -22,8 +22,9 @@ public:
     // trouble(), so it must show no secret; the watcher adds the path.
     using Apply = std::function<Result<void>(std::string_view contents)>;
 
-    // `what` names the file for people, such as "users file".
-    FileWatcher(Runtime runtime, std::string what, std::string path, std::size_t max_bytes, Apply apply);
+    // `what` names the file for people, such as "users file". With `may_be_missing`, such a file counts as empty.
+    FileWatcher(Runtime runtime, std::string what, std::string path, std::size_t max_bytes, Apply apply,
+                bool may_be_missing = false);
 
     // Reads and applies the file, and then begins to watch it. After an error it does not watch.
     Task<Result<void>> start();
@@ -43,6 +44,7 @@ private:
     const std::string path_;
     const std::size_t max_bytes_;
     const Apply apply_;
+    const bool may_be_missing_;
     std::optional<std::string> seen_;  // what apply_ last received; empty after a failed read
     std::string trouble_;
     Signal closing_;

@@ -7,6 +7,7 @@
 #include "common/auth/attempts.h"
 #include "common/auth/crypto.h"
 #include "common/auth/roles.h"
+#include "common/auth/seal.h"
 #include "common/auth/users.h"
 #include "common/base/base64.h"
 #include "common/base/lines.h"
@@ -398,6 +399,44 @@ TEST(Scram, AgreesWithTheExampleOfRfc7677) {
     EXPECT_EQ(ScramDialogue::begin(ScramHash::kSha512, "y,a=a=2C=3D,n=a=2C=3D,r=1,x=y")->name(), "a,=");
     for (const char* bad : {"", "n,,n=a", "n,,n=a=,r=1", "n,a=b,n=a,r=1", "p=tls-unique,,n=a,r=1", "n,,m=x,n=a,r=1"})
         EXPECT_FALSE(ScramDialogue::begin(ScramHash::kSha256, bad)) << bad;
+}
+
+TEST(Acls, AddUpInAnyOrderAndADenialWins) {
+    const std::string x = stream_resource("s", "x_1");
+    std::vector<std::string> acls{"acl=ALLOW,DESCRIBE,TOPIC,LITERAL,s/*;", "acl=ALLOW,READ,TOPIC,PREFIXED,s/x_;",
+                                  "acl=ALLOW,WRITE,TOPIC,LITERAL,s/x_1;"};
+    do {
+        const std::string line = join(acls, "");
+        EXPECT_EQ(parse_user_line("u::" + line)->to_line(), "u::" + line);
+        EXPECT_EQ(under(line, x), kReadAppend);
+        EXPECT_EQ(under(line, stream_resource("s", "x.1")), kDescribe);
+        EXPECT_EQ(under(line, stream_resource("t", "x_1")), kNone);
+        EXPECT_EQ(under("prn::*,READ_UPDATE;" + line + "acl=DENY,ALL,TOPIC,PREFIXED,s/x", x), kNone);
+        EXPECT_FALSE(acl_allows(rules_of(x + ",NONE;" + line), AclOperation::kDescribe, x));
+    } while (std::ranges::next_permutation(acls).found);
+    EXPECT_EQ(under("acl=ALLOW,READ,GROUP,PREFIXED,s/%2a", reader_group_resource("s", "g")), kNone);
+    for (const char* bad :
+         {"ALLOW,READ,TOPIC,PREFIXED,s/.", "DENY,READ,TOPIC,LITERAL,s/x", "ALLOW,ALL,TOPIC,LITERAL,*/x",
+          "DENI,ALL,TOPIC,LITERAL,s/x", "ALLOW,ALL,GROUP,LITERAL,s/a*", "ALLOW,ALL,CLUSTER,LITERAL,s/x"})
+        EXPECT_FALSE(Acl::parse(bad)) << bad;
+}
+
+TEST(Seal, OpensOnlyTheSameBytesAtTheSamePath) {
+    const SealKeys keys = *SealKeys::parse(std::string(64, 'k'));
+    // From another implementation of docs/formats/users.md.
+    const std::string value =
+        *decode_hex("012201d79ca7231bd2000000000000000000000000fd42f74745b28ad507dfa9dc8f5988b6bb8aa0831f3a");
+    EXPECT_EQ(keys.open("/controller/users/00", value).value(), "ann::\n");
+    EXPECT_FALSE(keys.open("/controller/users/01", value));
+    EXPECT_FALSE(SealKeys::parse(std::string(64, 'n'))->open("/controller/users/00", value));
+    for (std::size_t at = 0; at < value.size(); ++at) {
+        std::string damaged = value;
+        damaged[at] ^= 1;
+        EXPECT_FALSE(keys.open("/controller/users/00", damaged) ||
+                     keys.open("/controller/users/00", value.substr(0, at)));
+    }
+    EXPECT_EQ(keys.open("/p", keys.seal("/p", "")).value(), "");
+    EXPECT_NE(keys.seal("/p", "a"), keys.seal("/p", "a"));
 }
 
 TEST(Scram, KeysEndWithTheirPassword) {

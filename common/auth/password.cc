@@ -47,6 +47,14 @@ bool PasswordHash::matches(std::string_view password) const {
                                   std::string_view{key}.substr(0, kComparedKeyBytes));
 }
 
+Result<void> check_new_password(std::string_view password) {
+    if (password.empty()) return malformed("the password is empty");
+    if (password.size() > kMaxPasswordBytes) return malformed("the password is longer than 1,024 bytes");
+    if (password.find('\0') != password.npos)
+        return malformed("the password contains a zero byte; save it as UTF-8 text");
+    return ok();
+}
+
 std::string generate_password() {
     std::string password;
     while (password.size() < 24) {

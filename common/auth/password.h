@@ -33,6 +33,9 @@ struct PasswordHash {
     bool matches(std::string_view password) const;
 };
 
+// kInvalidArgument: no login could show this password.
+Result<void> check_new_password(std::string_view password);
+
 // Returns 24 random letters and digits from the system's secure generator.
 std::string generate_password();
 

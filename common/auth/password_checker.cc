@@ -20,6 +20,9 @@ std::string user_at(const std::string& name, const std::string& place) { return 
 std::string stored_keys_of(const std::shared_ptr<const User>& user) {
     std::string stored = user && user->password ? user->password->key : "";
     if (user && user->old_password) stored += user->old_password->key;
+    if (user && !user->password) {
+        for (const ScramKeys& keys : user->scram) stored += keys.stored[0] + keys.stored[1];
+    }
     stored.resize(128);
     return stored;
 }
@@ -165,6 +168,8 @@ Task<std::optional<std::size_t>> PasswordChecker::matching_hash(const Attempt& a
                     rounds = users_.most_rounds()]() -> std::optional<std::size_t> {
         if (user && user->password && user->password->matches(password)) return 0;
         if (user && user->old_password && user->old_password->matches(password)) return 1;
+        for (std::size_t i = 0; user && !user->password && i < user->scram.size(); ++i)
+            if (user->scram[i].matches(password)) return i;
         const std::uint32_t spent = user ? user->rounds() : 0;
         if (spent < rounds) pbkdf2_sha256(password, "a salt for nobody", rounds - spent, 32);
         return std::nullopt;

@@ -65,7 +65,7 @@ private:
     Outcome accept(const Attempt& attempt, const std::string& digest);
     Task<void> work();
     Task<void> take_turn(std::string source, Queue& queue);
-    // Returns 0 for the password, and 1 for the old one.
+    // Returns 0 for the password and 1 for the old one, or else the index of the SCRAM keys.
     Task<std::optional<std::size_t>> matching_hash(const Attempt& attempt);
 
     const Runtime runtime_;

@@ -7,6 +7,7 @@
 #include <cctype>
 #include <span>
 
+#include "common/auth/acl.h"
 #include "common/auth/crypto.h"
 #include "common/auth/text.h"
 #include "common/base/text.h"
@@ -82,11 +83,12 @@ bool pattern_matches(std::string_view pattern, std::string_view resource, Dots d
 }
 
 // Only one spelling of a name can exist, so a rule for a single stream may have either. Wildcards divide names among
-// users, so "pay_*" must not reach "pay.roll". A denial covers as much as it can.
+// users, so "pay_*" must not reach "pay.roll". A denial covers as much as it can. In Kafka, an ACL has one spelling.
 bool takes_either_spelling(const Rule& rule) {
     const std::size_t label = rule.pattern.find(kBeforeStream);
     return rule.permission == Permission::kNone ||
-           (label != std::string::npos && rule.pattern.find('*', label) == std::string::npos);
+           (label != std::string::npos && rule.pattern.find('*', label) == std::string::npos &&
+            rule.acl == AclOperation::kNone);
 }
 
 Dots dots_of(Spelling spelling) { return spelling == Spelling::kExact ? Dots::kLiteral : Dots::kOrUnderscore; }
@@ -276,7 +278,8 @@ bool gives_group(const Rules& rules, std::string_view resource) {
 
 bool may_create_stream(const Rules& rules, std::string_view scope, std::string_view stream) {
     return permission_on(rules, scope_resource(scope)) == Permission::kReadUpdate ||
-           owns_by_prefix(rules, stream_resource(scope, stream));
+           owns_by_prefix(rules, stream_resource(scope, stream)) ||
+           acl_allows(rules, AclOperation::kCreate, stream_resource(scope, stream));
 }
 
 bool has_rules_for_id(const Rules& rules, std::string_view scope, std::string_view id) {

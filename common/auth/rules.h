@@ -34,11 +34,14 @@ std::string transactional_id_resource(std::string_view scope, std::string_view i
 // The word of a rule, such as "READ". For kDescribe, it names a rule that suffices.
 std::string_view permission_name(Permission permission);
 
+enum class AclOperation : std::uint8_t;  // acl.h
+
 struct Rule {
     std::string pattern;  // a resource in which '*' stands for any text, '/' included
     Permission permission = Permission::kNone;
     // Numbers the roles of a bearer token, whose rules follow the user's own. 0 for those.
     std::uint16_t role = 0;
+    AclOperation acl{};  // set if the rule follows from a Kafka ACL
 
     // Parses "<pattern>,<permission>". kInvalidArgument says what is wrong.
     static Result<Rule> parse(std::string_view text);

@@ -35,6 +35,21 @@ std::string scram_hash(std::size_t hash, std::string_view bytes) {
     return digest;
 }
 
+std::string salted_password(std::size_t hash, std::string_view password, const ScramSalt& salt) {
+    std::string salted(scram_bytes(hash), '\0');
+    const int made = PKCS5_PBKDF2_HMAC(password.empty() ? "" : password.data(), static_cast<int>(password.size()),
+                                       unsigned_bytes(salt.bytes), static_cast<int>(salt.bytes.size()),
+                                       static_cast<int>(salt.rounds), scram_digest(hash),
+                                       static_cast<int>(salted.size()), writable_bytes(salted));
+    MR_CHECK(made == 1);
+    return salted;
+}
+
+void put_keys(ScramKeys& keys, std::size_t hash, std::string_view salted) {
+    keys.stored[hash] = scram_hash(hash, scram_hmac(hash, salted, "Client Key"));
+    keys.server[hash] = scram_hmac(hash, salted, "Server Key");
+}
+
 // Takes the next attribute off the message. Returns "" unless it has this label.
 std::string_view take_attribute(std::string_view& message, std::string_view label) {
     const std::string_view attribute = take_until(message, ',');
@@ -63,28 +78,27 @@ ScramSalt ScramSalt::random() { return {secure_random_bytes(32)}; }
 
 ScramKeys ScramKeys::of(std::string_view password, const PasswordHash& its_hash, ScramSalt salt) {
     ScramKeys keys{its_hash.key.substr(0, kScramTagBytes), std::move(salt)};
-    for (std::size_t hash = 0; hash < keys.stored.size(); ++hash) {
-        std::string salted(scram_bytes(hash), '\0');
-        const int made = PKCS5_PBKDF2_HMAC(password.empty() ? "" : password.data(), static_cast<int>(password.size()),
-                                           unsigned_bytes(keys.salt.bytes), static_cast<int>(keys.salt.bytes.size()),
-                                           static_cast<int>(keys.salt.rounds), scram_digest(hash),
-                                           static_cast<int>(salted.size()), writable_bytes(salted));
-        MR_CHECK(made == 1);
-        keys.stored[hash] = scram_hash(hash, scram_hmac(hash, salted, "Client Key"));
-        keys.server[hash] = scram_hmac(hash, salted, "Server Key");
-    }
+    for (std::size_t hash = 0; hash < keys.stored.size(); ++hash)
+        put_keys(keys, hash, salted_password(hash, password, keys.salt));
     return keys;
 }
 
-Result<ScramKeys> ScramKeys::parse(std::string_view text) {
+ScramKeys ScramKeys::of_salted(ScramHash hash, std::string_view salted, ScramSalt salt) {
+    ScramKeys keys{"", std::move(salt)};
+    put_keys(keys, static_cast<std::size_t>(hash), salted);
+    return keys;
+}
+
+Result<ScramKeys> ScramKeys::parse(std::string_view text, std::optional<ScramHash> only) {
     const auto next = [&text] { return decode_hex(take_until(text, ':')).value_or(""); };
     ScramKeys keys;
-    keys.tag = next();
+    if (!only) keys.tag = next();
     keys.salt.rounds = parse_number<std::uint32_t>(take_until(text, ':')).value_or(0);
     keys.salt.bytes = next();
-    bool fits = keys.tag.size() == kScramTagBytes && keys.salt.rounds >= 4096 && keys.salt.rounds <= kMaxHashRounds &&
-                !keys.salt.bytes.empty() && keys.salt.bytes.size() <= 256;
+    bool fits = (only || keys.tag.size() == kScramTagBytes) && keys.salt.rounds >= 4096 &&
+                keys.salt.rounds <= kMaxHashRounds && !keys.salt.bytes.empty() && keys.salt.bytes.size() <= 256;
     for (std::size_t hash = 0; hash < keys.stored.size(); ++hash) {
+        if (only && hash != static_cast<std::size_t>(*only)) continue;
         keys.stored[hash] = next();
         keys.server[hash] = next();
         fits = fits && keys.stored[hash].size() == scram_bytes(hash) && keys.server[hash].size() == scram_bytes(hash);
@@ -94,14 +108,30 @@ Result<ScramKeys> ScramKeys::parse(std::string_view text) {
 }
 
 std::string ScramKeys::to_string() const {
-    std::string text = encode_hex(tag) + ":" + std::to_string(salt.rounds) + ":" + encode_hex(salt.bytes);
+    std::string text = (tag.empty() ? "" : encode_hex(tag) + ":") + std::to_string(salt.rounds);
+    text += ":" + encode_hex(salt.bytes);
     for (std::size_t hash = 0; hash < stored.size(); ++hash)
-        text += ":" + encode_hex(stored[hash]) + ":" + encode_hex(server[hash]);
+        if (!stored[hash].empty()) text += ":" + encode_hex(stored[hash]) + ":" + encode_hex(server[hash]);
     return text;
 }
 
+ScramKeys ScramKeys::part(ScramHash hash) const {
+    const auto at = static_cast<std::size_t>(hash);
+    ScramKeys keys{"", salt};
+    keys.stored[at] = stored[at];
+    keys.server[at] = server[at];
+    return keys;
+}
+
+bool ScramKeys::matches(std::string_view password) const {
+    const std::size_t hash = has(ScramHash::kSha256) ? 0 : 1;
+    ScramKeys shown;
+    put_keys(shown, hash, salted_password(hash, password, salt));
+    return equal_in_constant_time(shown.stored[hash], stored[hash]);
+}
+
 bool ScramKeys::belongs_to(const std::optional<PasswordHash>& password) const {
-    return password && password->key.starts_with(tag);
+    return password && !tag.empty() && password->key.starts_with(tag);
 }
 
 std::optional<std::string> ScramKeys::check(const ScramProof& proof) const {

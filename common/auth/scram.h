@@ -34,16 +34,23 @@ struct ScramProof {
 
 // These keys check a proof, but do not suffice to make one.
 struct ScramKeys {
-    std::string tag;  // ties them to a PasswordHash, so that they end with it
+    // Ties them to a PasswordHash, so that they end with it. Keys from Kafka's tools have no tag, and only one hash.
+    std::string tag;
     ScramSalt salt;
     std::array<std::string, 2> stored{};  // by ScramHash
     std::array<std::string, 2> server{};
 
     static ScramKeys of(std::string_view password, const PasswordHash& its_hash, ScramSalt salt);
-    // kInvalidArgument never shows the text.
-    static Result<ScramKeys> parse(std::string_view text);
+    static ScramKeys of_salted(ScramHash hash, std::string_view salted, ScramSalt salt);
+    // With `only`, the text has no tag and one hash. kInvalidArgument never shows the text.
+    static Result<ScramKeys> parse(std::string_view text, std::optional<ScramHash> only = std::nullopt);
     std::string to_string() const;
 
+    bool has(ScramHash hash) const { return !stored.at(static_cast<std::size_t>(hash)).empty(); }
+    // The keys of one hash, without the tag.
+    ScramKeys part(ScramHash hash) const;
+    // Costs the salt's rounds.
+    bool matches(std::string_view password) const;
     bool belongs_to(const std::optional<PasswordHash>& password) const;
     // Returns the server's last message if the proof is right.
     std::optional<std::string> check(const ScramProof& proof) const;

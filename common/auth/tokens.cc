@@ -190,6 +190,7 @@ Result<std::string> TokenAuthority::issue(std::string_view user, const std::vect
                                           std::optional<WallTime> not_after, const std::optional<Basis>& basis) const {
     std::map<std::string, Permission> granted;
     for (const Grant& grant : grants) {
+        if (grant.permission == Permission::kDescribe) continue;  // its claim would say READ
         if (!grant.covers_everything && !(is_plain_name(grant.scope) && is_plain_name(grant.stream, grant.scope)))
             return malformed("the name of a scope or stream must consist of letters, digits, '.', '-' and '_'");
         Permission& permission = granted[grant.covers_everything ? std::string{kEverythingClaim}

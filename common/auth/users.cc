@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "common/auth/text.h"
+#include "common/base/crc32c.h"
 #include "common/base/lines.h"
 #include "common/base/text.h"
 
@@ -16,6 +17,8 @@ constexpr std::size_t kMaxWarnings = 10;
 constexpr std::string_view kLoginEntry = "login";
 constexpr std::string_view kOldPasswordEntry = "old-password";
 constexpr std::string_view kScramEntry = "scram";
+constexpr std::array<std::string_view, 2> kScramEntries{"scram-256", "scram-512"};  // by ScramHash
+constexpr std::string_view kAclEntry = "acl";
 constexpr std::array<std::string_view, 5> kLoginMethodNames{"password", "token", "certificate", "foreign-certificate",
                                                             "role"};
 
@@ -62,6 +65,13 @@ Result<void> read_named_entry(std::string_view value, User& user) {
         if (user.scram.size() == 2 || (!user.scram.empty() && user.scram.front().salt != keys.salt))
             return malformed("a user may have two entries 'scram=', with the same salt and rounds");
         user.scram.push_back(std::move(keys));
+    } else if (name == kScramEntries[0] || name == kScramEntries[1]) {
+        const ScramHash hash = name == kScramEntries[0] ? ScramHash::kSha256 : ScramHash::kSha512;
+        if (user.scram_for(hash) != nullptr) return malformed("a user may have one such entry, and not with 'scram='");
+        MR_TRY(user.scram.emplace_back(), ScramKeys::parse(value, hash));
+    } else if (name == kAclEntry) {
+        if (user.acls.size() == kMaxRulesPerUser) return malformed("a user must not have more than 1,000 ACLs");
+        MR_TRY(user.acls.emplace_back(), Acl::parse(value));
     } else {
         return malformed("it is neither 'prn::RESOURCE,PERMISSION' nor one of 'login=', 'old-password=' and 'scram='");
     }
@@ -112,19 +122,42 @@ Result<User> parse_user(const ContentLines& line, std::vector<std::string>& warn
     if (user.drop_stale_secrets())
         add_warning(warnings,
                     line.place() + ": 'scram=' or 'old-password=' has no effect, because its password is gone");
+    add_acl_rules(user.acls, user.rules);
     return user;
+}
+
+std::string named_entry(std::string_view name, const std::string& value) {
+    return std::string{name} + "=" + value + ";";
+}
+
+std::string public_entries(const User& user) {
+    std::string text;
+    for (const Rule& rule : user.own_rules()) text += rule.to_string() + ";";
+    if (user.logins) text += named_entry(kLoginEntry, join(login_method_names(*user.logins), "+"));
+    for (const Acl& acl : user.acls) text += named_entry(kAclEntry, acl.to_string());
+    return text;
+}
+
+std::string secret_entries(const User& user) {
+    std::string text = user.old_password ? named_entry(kOldPasswordEntry, user.old_password->to_string()) : "";
+    for (const ScramKeys& keys : user.scram) {
+        const std::string_view alone = kScramEntries[keys.has(ScramHash::kSha256) ? 0 : 1];
+        text += named_entry(keys.tag.empty() ? alone : kScramEntry, keys.to_string());
+    }
+    return text;
 }
 
 // A name may begin with the bytes that mark a file as UTF-16, so its line must not become the first.
 std::string never_utf16(std::string text) { return is_utf16(text) ? "\n" + text : text; }
 
-// Puts `line` in place of the user's first line, and drops the user's other lines. Returns nothing if there are none.
-std::optional<std::string> with_line_replaced(std::string_view text, std::string_view name, std::string_view line) {
+// Puts `line` in place of the first line whose name fits, and drops the others. Returns nothing if there are none.
+std::optional<std::string> with_line_replaced(std::string_view text, const std::function<bool(std::string_view)>& fits,
+                                              std::string_view line) {
     std::optional<std::string> edited;
     std::size_t copied = 0;
     for (ContentLines lines{text}; lines.next();) {
         std::string_view content = lines.content();
-        if (take_until(content, ':') != name) continue;
+        if (!fits(take_until(content, ':'))) continue;
         const auto begin = static_cast<std::size_t>(lines.whole().data() - text.data());
         if (edited)
             edited->append(text.substr(copied, begin - copied));
@@ -158,9 +191,51 @@ bool User::drop_stale_secrets() {
     const bool is_alone = old_password && !password;
     if (is_alone) old_password.reset();
     const auto is_stale = [this](const ScramKeys& keys) {
-        return !keys.belongs_to(password) && !keys.belongs_to(old_password);
+        return keys.tag.empty() ? password.has_value() : !keys.belongs_to(password) && !keys.belongs_to(old_password);
     };
     return std::erase_if(scram, is_stale) > 0 || is_alone;
+}
+
+Result<void> User::change_password(const PasswordChange& change) {
+    using enum PasswordChange::Kind;
+    if (change.kind == kSetBeside && !password)
+        return Error{ErrorCode::kFailedPrecondition, "user " + name + " has no password to keep"};
+    if (change.kind == kSetBeside && old_password)
+        return Error{ErrorCode::kFailedPrecondition,
+                     "user " + name + " has two passwords already; end that rotation with --drop-old"};
+    if (change.kind == kKeep) return ok();
+    const bool uses_scram = change.scram || !scram.empty();
+    old_password = change.kind == kSetBeside ? password : std::nullopt;
+    if (change.kind != kDropOld) password = change.sets() ? change.hash : std::nullopt;
+    if (change.kind == kRemove) scram.clear();
+    drop_stale_secrets();
+    if (!uses_scram || !change.sets()) return ok();
+    // The server sends the salt before it knows which password the client has.
+    const ScramSalt salt = scram.empty() ? ScramSalt::random() : scram.front().salt;
+    scram.push_back(ScramKeys::of(change.password, change.hash.value(), salt));
+    return ok();
+}
+
+const ScramKeys* User::scram_for(ScramHash hash) const {
+    const auto found = std::ranges::find_if(scram, [hash](const ScramKeys& keys) { return keys.has(hash); });
+    return found == scram.end() ? nullptr : &*found;
+}
+
+Rules User::own_rules() const {
+    Rules own = rules;
+    std::erase_if(own, [](const Rule& rule) { return rule.acl != AclOperation::kNone; });
+    return own;
+}
+
+bool User::is_administrator() const {
+    return permission_on(rules, root_resource()) == Permission::kReadUpdate && !usable_logins().empty();
+}
+
+std::uint32_t User::rounds() const {
+    if (password) return password->rounds + (old_password ? old_password->rounds : 0);
+    std::uint32_t sum = 0;
+    for (const ScramKeys& keys : scram) sum += keys.salt.rounds;
+    return sum;
 }
 
 bool User::may_log_in_with(LoginMethod method) const {
@@ -175,17 +250,22 @@ LoginMethods User::usable_logins() const {
     LoginMethods usable;
     for (std::size_t i = 0; i < kLoginMethodNames.size(); ++i)
         if (const auto method = static_cast<LoginMethod>(i); may_log_in_with(method)) usable.insert(method);
-    if (!password) usable.erase(LoginMethod::kPassword);
+    if (!has_password()) usable.erase(LoginMethod::kPassword);
     return usable;
 }
 
 std::string User::to_line() const {
-    std::string line = name + ":" + (password ? password->to_string() : "") + ":";
-    for (const Rule& rule : rules) line += rule.to_string() + ";";
-    if (logins) line += std::string{kLoginEntry} + "=" + join(login_method_names(*logins), "+") + ";";
-    if (old_password) line += std::string{kOldPasswordEntry} + "=" + old_password->to_string() + ";";
-    for (const ScramKeys& keys : scram) line += std::string{kScramEntry} + "=" + keys.to_string() + ";";
-    return line;
+    return name + ":" + (password ? password->to_string() : "") + ":" + public_entries(*this) + secret_entries(*this);
+}
+
+std::string User::public_line() const { return name + "::" + public_entries(*this); }
+
+std::size_t bucket_of_user(std::string_view name) { return crc32c(as_bytes(name)) % kUserBuckets; }
+
+Result<User> parse_user_line(std::string_view line) {
+    MR_TRY(const Users users, Users::parse(line));
+    if (users.all().size() != 1) return malformed("the text must have the line of one user");
+    return *users.all().begin()->second;
 }
 
 Result<void> check_login_name(std::string_view name) {
@@ -209,18 +289,26 @@ Result<Users> Users::parse(std::string_view text) {
     for (ContentLines lines{text}; lines.next();) {
         auto user = parse_user(lines, parsed.warnings_);
         if (!user) return std::move(user).error().while_doing(lines.place());
-        std::shared_ptr<const User>& entry = parsed.users_[user->name];
-        if (entry && entry->to_line() != user->to_line())
+        const auto shared = std::make_shared<const User>(std::move(*user));
+        if (!parsed.add(shared) && parsed.users_.at(shared->name)->to_line() != shared->to_line())
             return malformed(lines.place() + ": an earlier line has the same user; keep one of the two");
-        entry = std::make_shared<const User>(std::move(*user));
         if (parsed.users_.size() > kMaxUsers)
             return Error{ErrorCode::kTooLarge, lines.place() + ": the file has more than 100,000 users"};
     }
-    for (const auto& [name, user] : parsed.users_) {
-        parsed.most_rounds_ = std::max(parsed.most_rounds_, user->rounds());
-        if (std::ranges::any_of(user->rules, reserves_ids)) parsed.with_ids_.push_back(user);
-    }
     return parsed;
+}
+
+bool Users::add(std::shared_ptr<const User> user) {
+    if (!users_.try_emplace(user->name, user).second) return false;
+    most_rounds_ = std::max(most_rounds_, user->rounds());
+    if (std::ranges::any_of(user->rules, reserves_ids)) with_ids_.push_back(std::move(user));
+    return true;
+}
+
+std::string Users::to_text() const {
+    std::string text;
+    for (const auto& [name, user] : users_) text += user->to_line() + "\n";
+    return text;
 }
 
 bool Users::reserves(std::string_view id_resource) const {
@@ -241,13 +329,14 @@ std::shared_ptr<const User> Users::find(std::string_view name) const {
 std::string with_user(std::string_view text, const User& user) {
     const char* line_end = text.find("\r\n") == std::string_view::npos ? "\n" : "\r\n";
     const std::string line = user.to_line() + line_end;
-    if (auto edited = with_line_replaced(text, user.name, line)) return never_utf16(std::move(*edited));
+    const auto is_same = [&user](std::string_view name) { return name == user.name; };
+    if (auto edited = with_line_replaced(text, is_same, line)) return never_utf16(std::move(*edited));
     const bool ends_a_line = without_byte_order_mark(text).empty() || text.ends_with('\n');
     return never_utf16(std::string{text} + (ends_a_line ? "" : line_end) + line);
 }
 
-std::string without_user(std::string_view text, std::string_view name) {
-    std::string rest = never_utf16(with_line_replaced(text, name, "").value_or(std::string{text}));
+std::string without_users(std::string_view text, const std::function<bool(std::string_view name)>& goes) {
+    std::string rest = never_utf16(with_line_replaced(text, goes, "").value_or(std::string{text}));
     // A running server refuses an empty file, and would keep the last user.
     return ContentLines{rest}.next() || rest.find('#') != std::string::npos ? rest : rest + "# no users\n";
 }

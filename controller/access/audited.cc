@@ -104,8 +104,8 @@ audit::Entry audit_entry(const proto::ControllerMethod& row, const rpc::Request&
     audit::Entry entry{.user = std::string{user}, .peer = request.peer, .action = std::string{row.name}};
     const Result<Subject> subject = subject_of(row, request.body);
     if (!subject) return entry;
-    if (row.request == "ClusterChange") {
-        entry.object = "cluster";
+    if (row.request == "ClusterChange" || row.request == "UsersChange") {
+        entry.object = row.request == "ClusterChange" ? "cluster" : subject->name;
         entry.detail = subject->change;
     } else {
         entry.object = subject->described();

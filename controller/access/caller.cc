@@ -233,6 +233,9 @@ Result<Allowance> Caller::check_new_stream(const Subject& subject) const {
     }
     const Object created = Object::of_topic(name.scope, subject.topic.empty() ? name.stream : subject.topic);
     if (!name.stream.starts_with('_') && owns_by_prefix(created)) return Allowance{};
+    if (!name.stream.starts_with('_') && identity_.user &&
+        auth::acl_allows(identity_.user->rules, auth::AclOperation::kCreate, created.resource))
+        return Allowance{};
     MR_TRY_VOID(need(Permission::kReadUpdate, Object::of_scope(name.scope)));
     if (group || stream::marked_by(name)) MR_TRY_VOID(need(Permission::kReadUpdate, Object::of_stream(name)));
     return Allowance{};

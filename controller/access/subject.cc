@@ -10,6 +10,7 @@
 #include "common/load/heatmap.h"
 #include "common/model/topic.h"
 #include "controller/access/schema_calls.h"
+#include "controller/users/changes.h"
 #include "proto/records/bookmarks.pb.h"
 #include "proto/records/copy_calls.pb.h"
 #include "proto/records/overview.pb.h"
@@ -192,6 +193,21 @@ Result<Subject> read_change(const std::string& body) {
     return subject;
 }
 
+Result<Subject> read_users_change(const std::string& body) {
+    records::UsersChange request;
+    if (!request.ParseFromString(body)) return Error{ErrorCode::kInvalidArgument, "the request is not a UsersChange"};
+    Subject subject;
+    subject.change = request.discard() ? "resume and discard; " : request.resume() ? "resume; " : "";
+    for (const records::UserChange& one : request.users()) {
+        MR_TRY(const users::Edit edit, users::Edit::parse(one));
+        subject.change += edit.describe() + "; ";
+        subject.name = request.users_size() == 1 ? edit.user.name : "";
+    }
+    subject.change.resize(std::min<std::size_t>(subject.change.size(), 2000));
+    if (subject.change.ends_with("; ")) subject.change.resize(subject.change.size() - 2);
+    return subject;
+}
+
 Result<Subject> read_heatmap_request(const std::string& body) {
     const Result<cluster::HeatmapRequest> request = cluster::decode_heatmap_request(body);
     if (!request) return Error{ErrorCode::kInvalidArgument, request.error().detail()};
@@ -207,6 +223,8 @@ consteval RequestReader reader_of() {
     using Request = typename std::remove_cvref_t<decltype(call)>::Request;
     if constexpr (std::is_same_v<Request, records::ClusterChange>)
         return read_change;
+    else if constexpr (std::is_same_v<Request, records::UsersChange>)
+        return read_users_change;
     else if constexpr (std::is_same_v<Request, records::HeatmapRequest>)
         return read_heatmap_request;
     else if constexpr (std::is_same_v<Request, records::SchemaRequest>)

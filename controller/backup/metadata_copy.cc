@@ -43,8 +43,11 @@ bool is_below(const std::string& path, std::string_view root) {
     return path.starts_with(root) && (path.size() == root.size() || path[root.size()] == '/');
 }
 
-// Whether the node is a scope, a bucket, or the record of a stream, a group or a table. A stream's history lies deeper.
-bool is_record(const std::string& path) { return is_below(path, store::kScopes) && std::ranges::count(path, '/') <= 6; }
+// Whether the node is a scope, a bucket, or the record of a stream, a group, a table or users.
+// A stream's history lies deeper.
+bool is_record(const std::string& path) {
+    return is_below(path, store::kUsers) || (is_below(path, store::kScopes) && std::ranges::count(path, '/') <= 6);
+}
 
 // Returns false if anything may have changed.
 Task<bool> collect_changes(store::ChangeFeed& changes, std::set<std::string>& pending) {
@@ -52,7 +55,7 @@ Task<bool> collect_changes(store::ChangeFeed& changes, std::set<std::string>& pe
     if (!paths) co_return false;
     for (const std::string& path : *paths) {
         const bool is_copied = path == store::kRoot || path == store::kTables || is_below(path, store::kScopes) ||
-                               is_below(path, store::kRetired);
+                               is_below(path, store::kRetired) || is_below(path, store::kUsers);
         if (is_copied) pending.insert(path);
     }
     co_return true;
@@ -82,6 +85,7 @@ Task<Result<Tree>> read_nodes_to_copy(metadata::SettledStore& store) {
         if (!node && !node.error().is(ErrorCode::kNotFound)) co_return node.error();
     }
     MR_CO_TRY_VOID(co_await read_tree(store, std::string{store::kScopes}, nodes));
+    MR_CO_TRY_VOID(co_await read_tree(store, std::string{store::kUsers}, nodes));
     // The notes of deleted streams come last, so a note is never older than a record of the same stream.
     MR_CO_TRY_VOID(co_await read_tree(store, std::string{store::kRetired}, nodes));
     std::erase_if(nodes, [](const auto& node) { return node.second.value.empty(); });

@@ -105,7 +105,7 @@ private:
             if (listed.kind == Listed::Kind::kScope && node.rewritten) {
                 deleted_scopes_.insert(listed.name.scope);
             } else if (listed.kind == Listed::Kind::kScope || path == store::kRoot ||
-                       path.starts_with(store::kRetired)) {
+                       path.starts_with(store::kRetired) || path.starts_with(store::kUsers)) {
                 result_.nodes[path].value = node.value;
             } else if (const std::string scope = schemas::scope_of_node(path);
                        !scope.empty() && !deleted_scopes_.contains(scope)) {

@@ -12,6 +12,7 @@
 #include "controller/store/records.h"
 #include "controller/store/transaction_store.h"
 #include "controller/store/values.h"
+#include "controller/users/suspension.h"
 
 namespace millrace::controller::backup {
 
@@ -53,6 +54,7 @@ Task<store::HistoryEnd> restored_tail(const StreamName& name, const records::Str
 
 Task<Result<void>> note_restore(Runtime runtime, metadata::MetadataStore& metadata, LengthOf length_of) {
     metadata::SettledStore nodes{metadata, runtime.clock};
+    MR_CO_TRY_VOID(co_await users::suspend(nodes));
     store::StreamStore streams{metadata, runtime.clock};
     store::TransactionStore transactions{streams};
     Tree tree;

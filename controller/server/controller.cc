@@ -24,6 +24,7 @@
 #include "controller/time/mark_log.h"
 #include "controller/time/watermarks.h"
 #include "controller/transactions/calls.h"
+#include "controller/users/user_service.h"
 #include "controller/workers/workers.h"
 #include "controller/workflow/tidying.h"
 #include "proto/controller/typed_calls.h"
@@ -65,6 +66,11 @@ std::unique_ptr<store::ChangeFeed> feed_of(Clock& clock, rpc::Rpc& rpc, const st
                                            const ControllerOptions& options, ClusterChanges::Lag lag) {
     if (!options.cluster) return std::make_unique<store::OwnChanges>(clock, log);
     return std::make_unique<ClusterChanges>(clock, rpc, *options.cluster->view, lag);
+}
+
+users::UserService::Cluster cluster_of_users(const std::optional<ClusterRole>& role) {
+    if (!role) return {};
+    return {[role] { return role->view->state().leader() == role->node; }, role->times.session_timeout};
 }
 
 class Server final : public Controller {
@@ -112,6 +118,7 @@ public:
         handlers.merge(transactions::handlers(transactions_, lease_max));
         bookmarks_.serve(handlers);
         workers_->serve(handlers);
+        MR_CO_TRY_VOID(co_await users_.start(handlers));
         proto::serve(handlers, proto::kSafeTimeMethod, [this, &rpc](records::SafeTime request) {
             return answer_safe_time(runtime_, rpc, other_controllers(), retention_.age_clock(), std::move(request));
         });
@@ -192,6 +199,7 @@ public:
         workers_->stop();
         hold_.stop();
         backup_age_.stop();
+        users_.stop();
         retention_.stop();
         scaler_.stop();
         stores_.topology->stop();
@@ -208,6 +216,7 @@ public:
         co_await transactions_feed_->close();
         co_await transactions_.close();
         if (leader_) co_await leader_->close();
+        co_await users_.close();
         co_await tidying_.close();
         co_await watermarks_.close();
         co_await scaler_.close();
@@ -355,6 +364,7 @@ private:
         workers::Workers::create(runtime_, store_, bookmarks_, tables_.lifecycle(), transactions_.router());
     workflow::Tidying tidying_{runtime_, store_, engine_.shedding(), *share_};
     schemas::Registry registry_{runtime_, change_log_};
+    users::UserService users_{runtime_, change_log_, store_, options_.users, cluster_of_users(options_.cluster)};
     proto::Tickets chore_tickets_;  // of a standalone server, which also keeps the requests only in memory
     std::optional<Leader> leader_;
     std::unique_ptr<rpc::Server> server_;

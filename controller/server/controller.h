@@ -21,6 +21,7 @@
 #include "common/runtime/runtime.h"
 #include "controller/cluster/node_timers.h"
 #include "controller/scaling/options.h"
+#include "controller/users/options.h"
 
 namespace millrace::controller {
 
@@ -58,6 +59,7 @@ struct ControllerOptions {
     cluster::ChoreRunner* chores = nullptr;
     // Returns the token for one request to a segment store. Empty without security.
     std::function<std::string()> node_token{};
+    users::Options users{};
     // Answers proto::kShareUsageMethod. Empty if the server has no limits.
     std::function<Result<std::string>(const std::string&)> share_usage{};
     // Removes the groups of a scope that is marked for deletion from the stores. Empty if this process runs no groups.

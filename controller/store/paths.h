@@ -25,6 +25,7 @@ inline constexpr std::string_view kWriters = "/controller/writers";
 inline constexpr std::string_view kTransactions = "/controller/transactions";
 inline constexpr std::string_view kTransacting = "/controller/transacting";
 inline constexpr std::string_view kTables = "/controller/tables";
+inline constexpr std::string_view kUsers = "/controller/users";
 inline constexpr std::string_view kDeletingScopes = "/controller/deleting";
 
 // The kinds of buckets, identified by the letter before their digits. A scope has all three kinds and keeps its streams

@@ -170,6 +170,8 @@ MR_OWN_CALL(kCommitTransactionsMethod, commitTransactions, CommitTransactionsReq
             kAlways, kOwn, kNo)
 MR_OWN_CALL(kListTransactionsMethod, listTransactions, ListTransactionsRequest, ListTransactionsReply, kAppend, kStream,
             kAlways, kReads, kNo)
+MR_OWN_CALL(kListUsersMethod, listUsers, UsersRequest, UserList, kReadUpdate, kRoot, kAlways, kReads, kNo)
+MR_OWN_CALL(kChangeUsersMethod, changeUsers, UsersChange, NoFields, kReadUpdate, kRoot, kAlways, kTicket, kYes)
 MR_OWN_CALL(kCreateCopyMethod, createCopy, CopyRequest, Copy, kReadUpdate, kScope, kAlways, kTicket, kYes)
 MR_OWN_CALL(kDescribeCopyMethod, describeCopy, CopyRequest, Copy, kRead, kStream, kAlways, kReads, kNo)
 MR_OWN_CALL(kChangeCopyMethod, changeCopy, CopyRequest, Copy, kReadUpdate, kStream, kAlways, kTicket, kYes)

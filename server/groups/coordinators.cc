@@ -33,16 +33,7 @@ std::shared_ptr<groups::Coordinator> coordinator_of(Loop& loop, const ContainerH
     return slot;
 }
 
-std::string escaped_group_id(std::string_view id) {
-    std::string text;
-    for (const char c : id) {
-        if (c > ' ' && c <= '~' && auth::kEscapedInIds.find(c) == std::string_view::npos)
-            text += c;
-        else
-            text += "%" + to_hex(as_bytes({&c, 1}));
-    }
-    return text;
-}
+std::string escaped_group_id(std::string_view id) { return auth::escaped_id(id); }
 
 std::string printable_id(std::string_view id) {
     for (std::size_t at = 0; at < id.size();) {

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Logins, permissions and the limits of scopes.
+#include "common/auth/crypto.h"
+#include "proto/controller/methods.h"
 #include "server/kafka/login.h"
 #include "server/kafka/testing/rig/port_fixture.h"
 
@@ -204,6 +206,71 @@ TEST_P(KafkaAccess, AWithdrawnPermissionEndsOnlyItsUsersConnections) {
     world_.run_for(5s);
     EXPECT_EQ(produce(admin, "a_b", batch_of({"v"})).error_code, Code::kNone);
     EXPECT_EQ(fetch(connect_as("ann"), fetch_request("a_b", 0, 0)).error_code, Code::kTopicAuthorizationFailed);
+}
+
+// tests/system/kafka/acls_test.py compares the effects of ACLs with Kafka's.
+TEST_P(KafkaAccess, AclsAndScramCredentialsMakeAStoredUser) {
+    start_secure();
+    Client& admin = connect_as("admin");
+    ASSERT_EQ(create(admin, "a_b").error_code, Code::kNone);
+    const auto add = [&](Client& client, const char* principal, AclOperation operation, const char* name = "a_b") {
+        const CreateAclsRequest request{
+            {{AclResource::kTopic, name, AclPattern::kLiteral, principal, "*", operation, AclPermission::kAllow}}};
+        return call<CreateAclsResponse>(client, request).results.at(0).error_code;
+    };
+    const auto set_password = [&](const std::string& password) {
+        AlterUserScramCredentialsRequest request;
+        const std::string salted = auth::pbkdf2_sha256(password, "salt", 4096, 32);
+        if (password.empty()) request.deletions = {{"bob", 1}};
+        if (!password.empty())
+            request.upsertions = {{"bob", 1, 4096, Bytes::copy_of(as_bytes("salt")), Bytes::copy_of(as_bytes(salted))}};
+        return call<AlterUserScramCredentialsResponse>(admin, request).results.at(0).error_code;
+    };
+    EXPECT_EQ(add(connect_as("ann"), "User:bob", AclOperation::kAll), Code::kClusterAuthorizationFailed);
+    EXPECT_EQ(add(admin, "User:ann", AclOperation::kAll), Code::kPolicyViolation);
+    EXPECT_EQ(add(admin, "User:*", AclOperation::kAll), Code::kInvalidRequest);
+    EXPECT_EQ(add(admin, "User:bob", AclOperation::kDelete), Code::kInvalidRequest);
+    EXPECT_EQ(add(admin, "User:bob", AclOperation::kDescribe), Code::kNone);
+    EXPECT_EQ(add(admin, "Group:bob", AclOperation::kRead), Code::kPolicyViolation);
+    EXPECT_EQ(set_password("secret"), Code::kNone);
+    EXPECT_EQ(list_offset(connect_as("bob"), "a_b", kLatestOffset).error_code, Code::kNone);
+    EXPECT_EQ(fetch(connect_as("bob"), fetch_request("a_b", 0, 0)).error_code, Code::kTopicAuthorizationFailed);
+
+    // A delegation token has no word for DESCRIBE.
+    proto::pravega::StreamInfo stream;
+    stream.set_scope("kafka");
+    stream.set_stream("a.b");
+    const auto reply = call_controller({proto::kGetDelegationTokenMethod.path(),
+                                        stream.SerializeAsString(),
+                                        {{"authorization", "Basic " + to_base64("bob:secret")}},
+                                        "",
+                                        ""});
+    std::string_view token = reply.value();
+    take_until(token, '.');
+    EXPECT_THAT(auth::decode_base64url(take_until(token, '.')).value_or(""), Not(::testing::HasSubstr("READ")));
+
+    EXPECT_EQ(add(admin, "User:bob", AclOperation::kWrite), Code::kNone);
+    EXPECT_EQ(add(admin, "User:bob", AclOperation::kCreate, "new"), Code::kNone);
+    EXPECT_EQ(produce(connect_as("bob"), "a_b", batch_of({"v"})).error_code, Code::kNone);
+    EXPECT_EQ(create(connect_as("bob"), "new").error_code, Code::kNone);
+    EXPECT_EQ(create(connect_as("bob"), "other").error_code, Code::kTopicAuthorizationFailed);
+
+    DescribeAclsRequest filter{AclResource::kAny,  {}, AclPattern::kAny, {}, {}, AclOperation::kAny,
+                               AclPermission::kAny};
+    EXPECT_EQ(call<DeleteAclsResponse>(admin, DeleteAclsRequest{{filter}}).filter_results.at(0).error_code,
+              Code::kPolicyViolation);
+    filter.principal_filter = "User:bob";
+    EXPECT_EQ(call<DescribeAclsResponse>(admin, filter).resources.at(0).acls.size(), 2u);
+    EXPECT_EQ(call<DeleteAclsResponse>(admin, DeleteAclsRequest{{filter}}).filter_results.at(0).matching_acls.size(),
+              3u);
+    EXPECT_EQ(look_up(connect_as("bob"), "a_b").error_code, Code::kTopicAuthorizationFailed);
+
+    EXPECT_EQ(set_password("another"), Code::kNone);
+    EXPECT_EQ(log_in(connect(), "bob"), Code::kSaslAuthenticationFailed);
+    EXPECT_EQ(log_in(connect(), "bob", "another"), Code::kNone);
+    EXPECT_EQ(set_password(""), Code::kNone);
+    EXPECT_EQ(set_password(""), Code::kResourceNotFound);
+    EXPECT_EQ(log_in(connect(), "bob", "another"), Code::kSaslAuthenticationFailed);
 }
 
 TEST_P(KafkaAccess, DelaysAScopeThatExceedsItsRatesAndReportsTheDelay) {

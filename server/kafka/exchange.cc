@@ -29,6 +29,41 @@ bool is_routine(Code code) {
            code == Code::kOffsetOutOfRange || code == Code::kOutOfOrderSequenceNumber;
 }
 
+// Kafka's operation for a call that it judges otherwise than our permissions do.
+std::optional<auth::AclOperation> operation_in_kafka(Call call, const std::string& resource) {
+    switch (call) {
+        case Call::kDescribeConfigs:
+            return auth::AclOperation::kDescribeConfigs;
+        case Call::kListOffsets:
+        case Call::kOffsetFetch:
+        case Call::kFindCoordinator:
+        case Call::kDescribeGroups:
+        case Call::kConsumerGroupDescribe:
+        case Call::kShareGroupDescribe:
+            return auth::AclOperation::kDescribe;
+        case Call::kDeleteGroups:
+        case Call::kOffsetDelete:
+        case Call::kDeleteShareGroupOffsets:
+        case Call::kIncrementalAlterConfigs:
+            if (resource.find("/reader-group:") == std::string::npos) return std::nullopt;
+            return auth::AclOperation::kAll;
+        default:
+            return std::nullopt;
+    }
+}
+
+// An ACL allows on this port what it would in Kafka.
+bool permits(const Caller& caller, Call call, Permission permission, const std::string& resource) {
+    const bool may = caller.may(permission, resource);
+    const std::optional<auth::AclOperation> operation = operation_in_kafka(call, resource);
+    if (!operation || !caller.identity || !caller.identity->user) return may;
+    const auth::User& user = *caller.identity->user;
+    if (std::ranges::all_of(user.rules, [](const auth::Rule& rule) { return rule.acl == auth::AclOperation::kNone; }))
+        return may;
+    return (may && includes(auth::permission_on(user.own_rules(), resource), permission)) ||
+           auth::acl_allows(user.rules, *operation, resource);
+}
+
 }  // namespace
 
 Deadline Exchange::deadline_of(std::int32_t timeout_ms) const {
@@ -75,7 +110,7 @@ Code Exchange::note(const Failure& failure) const {
 }
 
 Failure Exchange::need(Permission permission, const std::string& resource, Code code) const {
-    if (caller_->may(permission, resource)) return {};
+    if (permits(*caller_, header_.call, permission, resource)) return {};
     const std::string call{to_string(header_.call)};
     const std::string why = caller_->identity->why_not(permission, resource);
     audit::refused({std::string{caller_->name()}, caller_->credentials.peer, call, caller_->audited_object(resource)},

@@ -135,7 +135,7 @@ Task<Result<std::string>> Login::take_scram_token(std::string mechanism, Bytes t
     const Result<std::string_view> scope = take_scope(user);
     if (!scope) co_return refused(scope.error());
     if (is_first) {
-        const auth::ScramSalt salt = co_await authenticator.scram_salt(std::string{user});
+        const auth::ScramSalt salt = co_await authenticator.scram_salt(std::string{user}, hash);
         scram_ = std::move(dialogue).value();
         mechanism_ = std::move(mechanism);
         co_return scram_->challenge(salt, auth::encode_hex(auth::secure_random_bytes(16)));

@@ -16,6 +16,7 @@
 #include "controller/backup/metadata_copy.h"
 #include "controller/retention/hold.h"
 #include "controller/store/paths.h"
+#include "controller/users/suspension.h"
 #include "segmentstore/groups/group_log.h"
 #include "server/recovery/leftovers.h"
 #include "server/recovery/metadata_copies.h"
@@ -244,6 +245,7 @@ private:
         }
         settle_kept_offsets(now_ms);
         hold_retention(reconciled.nodes);
+        suspend_users(reconciled.nodes);
         co_return std::move(reconciled.nodes);
     }
 
@@ -281,6 +283,13 @@ private:
         report_.findings.push_back({"topics", "the offsets of " + counted(count, "partition") +
                                                   " with whole logs go on at least " +
                                                   std::to_string(kRecoveryOffsetGap) + " higher"});
+    }
+
+    void suspend_users(controller::backup::Tree& nodes) {
+        const auto record = nodes.find(std::string{controller::store::kUsers});
+        if (record == nodes.end()) return;
+        record->second.value = controller::users::suspended(record->second.value);
+        report_.findings.push_back({"users", controller::users::kSuspended});
     }
 
     void hold_retention(controller::backup::Tree& nodes) {

@@ -137,8 +137,8 @@ std::string scope_to_charge(const Job& job) {
 Result<void> decode_target(Job& job, const std::string& query) {
     for (const auto& [name, encoded] : job.match.names) {
         MR_TRY(job.path[name], url_decoded(encoded));
-        // The registry has rules and error codes of its own for these. A share group's id may be any text.
-        if (name == "subject" || name == "version" || name == "id") continue;
+        // The registry has rules and error codes of its own for these. Ids and users have freer names.
+        if (name == "subject" || name == "version" || name == "id" || name == "user") continue;
         if (name == "stream" && may_name_topic(job.path[name])) continue;
         MR_TRY_VOID(check_internal_name(name, job.path[name]));
     }

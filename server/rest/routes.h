@@ -89,6 +89,12 @@ Answer search_bookmarks(Call& call);
 Answer get_bookmark(Call& call);
 Answer delete_bookmark(Call& call);
 
+// user_routes.cc
+Answer search_users(Call& call);
+Answer get_user(Call& call);
+Answer set_user(Call& call);
+Answer delete_user(Call& call);
+
 // subject_search.cc
 Answer search_subjects(Call& call);
 Answer remove_subject(Call& call);

@@ -3,6 +3,7 @@
 
 #include <utility>
 
+#include "common/auth/seal.h"
 #include "common/auth/tokens.h"
 #include "common/auth/users.h"
 #include "common/base/text_file.h"
@@ -23,7 +24,8 @@ public:
         if (lacks_authority()) return kCa;
         if (wanted_.users && !has(kUsers)) return kUsers;
         if (wanted_.token_key && !has(kTokenKey)) return kTokenKey;
-        return wanted_.restores_admin && lacks_profile() ? kAdminProfile : "";
+        if (wanted_.restores_admin && lacks_profile()) return kAdminProfile;
+        return wanted_.token_key && !has(kUsersKey) ? kUsersKey : "";
     }
 
     // The order matters: admin.profile and token.key follow the users file, so they prove that it once existed.
@@ -34,6 +36,10 @@ public:
         if (wanted_.users && !has(kUsers)) MR_TRY_VOID(make_users());
         if (lacks_profile()) MR_TRY_VOID(add(kAdminProfile, profile(now)));
         if (wanted_.token_key && !has(kTokenKey)) MR_TRY_VOID(add(kTokenKey, auth::generate_token_key()));
+        if (wanted_.token_key && !has(kUsersKey)) {
+            MR_TRY(const std::string token_key, load_text_file(path_in(directory_, kTokenKey)));
+            MR_TRY_VOID(add(kUsersKey, auth::derived_users_key(token_key)));
+        }
         return std::move(made_);
     }
 
@@ -111,9 +117,13 @@ Result<std::vector<std::string>> make_missing(const std::string& directory, cons
     const std::string_view missing = maker.missing();
     if (missing.empty()) return std::vector<std::string>{};
     MR_TRY_VOID(make_private_directory(directory));
-    Result<Descriptor> locked = lock(directory);
-    if (!locked) return std::move(locked).error().while_doing("'" + path_in(directory, missing) + "' is missing");
-    return maker.make(now);
+    const Result<Descriptor> locked = lock(directory);
+    Result<std::vector<std::string>> made =
+        locked ? maker.make(now)
+               : Error{locked.error()}.while_doing("'" + path_in(directory, missing) + "' is missing");
+    // A server can do without this file, and an older directory may be read-only or on a full disk.
+    if (!made && missing == kUsersKey && !wanted.restores_admin) return std::vector<std::string>{};
+    return made;
 }
 
 }  // namespace millrace::server::secrets

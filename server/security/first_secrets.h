@@ -18,7 +18,7 @@ inline constexpr const char* kAuthorityPrefix = "Millrace CA ";
 struct Wanted {
     bool authority = true;  // ca.pem and ca.key, unless the directory has node.pem
     bool users = true;      // users, admin.password and admin.profile
-    bool token_key = true;
+    bool token_key = true;  // token.key and users.key
     // Only a new directory gets one, because the nodes of an older one may already run without it.
     bool zookeeper_password = false;
     // Whether a users file that was deleted may come back with an administrator. A server must not decide that.

@@ -14,6 +14,7 @@
 #include "common/tls/network.h"
 #include "controller/access/guard.h"
 #include "controller/server/controller.h"
+#include "controller/users/follower.h"
 #include "segmentstore/log/ledger/start_tls.h"
 #include "segmentstore/port/signed_tokens.h"
 #include "segmentstore/storage/open/open_storage.h"
@@ -171,8 +172,8 @@ Task<Result<void>> Security::make_secrets() {
 
 Task<Result<void>> Security::check_modes() {
     std::vector<std::string> paths{*settings_.tls_key, settings_.users_file->text, settings_.token_key_file->text};
-    for (const std::string_view name :
-         {secrets::kCaKey, secrets::kNodeKey, secrets::kTokenKey, secrets::kUsers, secrets::kAdminPassword}) {
+    for (const std::string_view name : {secrets::kCaKey, secrets::kNodeKey, secrets::kTokenKey, secrets::kUsers,
+                                        secrets::kUsersKey, secrets::kAdminPassword}) {
         if (!directory_.empty()) paths.push_back(secrets::path_in(directory_, name));
     }
     std::string exposed;
@@ -258,6 +259,7 @@ Task<Result<void>> Security::start_auth() {
     auth::AuthOptions options;
     options.users_file = secret_path(settings_.users_file->text, secrets::kUsers);
     options.token_key_file = secret_path(settings_.token_key_file->text, secrets::kTokenKey);
+    if (!directory_.empty()) options.users_key_file = secrets::path_in(directory_, secrets::kUsersKey);
     options.token_life = std::chrono::ceil<std::chrono::seconds>(*settings_.token_life);
     MR_CO_TRY_VOID(
         co_await run_blocking(runtime_.blocking, [&] { return add_providers(settings_, runtime_.clock, options); }));
@@ -272,6 +274,12 @@ Task<Result<void>> Security::start_auth() {
     };
     MR_CO_TRY(auth_, co_await auth::AuthService::start(runtime_, std::move(options)));
     co_return ok();
+}
+
+controller::users::Follower* Security::stored_users() {
+    if (auth_ && !stored_users_)
+        stored_users_ = std::make_unique<controller::users::Follower>(runtime_, auth_->directory());
+    return stored_users_.get();
 }
 
 // A standalone server's certificate may come from a public authority, and then is not a node's.
@@ -331,6 +339,7 @@ segmentstore::SegmentStoreOptions Security::protect(segmentstore::SegmentStoreOp
 
 controller::ControllerOptions Security::protect(controller::ControllerOptions options) const {
     if (auth_) options.node_token = [this] { return auth_->tokens().node_token(); };
+    options.users = {stored_users_.get(), certificate_ != nullptr};
     if (limits_) options.share_usage = [this](const std::string& request) { return limits_->share_usage(request); };
     return options;
 }
@@ -376,6 +385,14 @@ void Security::report(telemetry::Health& health) const {
     for (const auto& [part, text] : warnings_) health.warning(part, text);
     if (certificate_) health.degraded("certificates", certificate_->trouble());
     if (auth_) health.degraded("authentication", auth_->trouble());
+    if (stored_users_) {
+        health.degraded("users", stored_users_->trouble());
+        health.warning("users", stored_users_->warning());
+        const bool lacks_key = stored_users_->stored().stat && !auth_->has_users_key();
+        health.warning("users.key", lacks_key ? "it is missing, so replacing token.key would lose the stored users. "
+                                                "'millrace secrets init' adds it to a secrets directory"
+                                              : "");
+    }
     if (limits_) health.degraded("limits", limits_->trouble());
     if (audit_) health.degraded("audit log", audit_->trouble());
 }

@@ -28,6 +28,9 @@ class AuthService;
 namespace millrace::controller {
 struct ControllerOptions;
 }
+namespace millrace::controller::users {
+class Follower;
+}
 namespace millrace::tls {
 struct Options;
 }
@@ -66,6 +69,8 @@ public:
 
     // Null if authentication is off.
     auth::AuthService* auth() const { return auth_.get(); }
+    // Null if authentication is off. From the first call on, the caller must start the follower, and close it.
+    controller::users::Follower* stored_users();
     // The certificate's name with which this process may use a node's token in a local call. Empty if TLS is off.
     std::string node_name() const { return certificate_ && !node_names_.empty() ? node_names_.front() : ""; }
     // Null without a limits file.
@@ -107,6 +112,7 @@ private:
     std::unique_ptr<UserAudit> user_audit_;
     std::unique_ptr<ServerCertificate> certificate_;
     std::unique_ptr<auth::AuthService> auth_;
+    std::unique_ptr<controller::users::Follower> stored_users_;
     std::unique_ptr<limits::Limits> limits_;
     std::unique_ptr<Network> data_network_;
     std::unique_ptr<Network> own_network_;

@@ -19,6 +19,7 @@ inline constexpr std::string_view kNode = "node.pem";
 inline constexpr std::string_view kNodeKey = "node.key";
 inline constexpr std::string_view kTokenKey = "token.key";
 inline constexpr std::string_view kUsers = "users";
+inline constexpr std::string_view kUsersKey = "users.key";
 inline constexpr std::string_view kAdminPassword = "admin.password";
 inline constexpr std::string_view kAdminProfile = "admin.profile";
 inline constexpr std::string_view kZooKeeperPassword = "zookeeper.password";

@@ -10,6 +10,7 @@
 #include "common/metadata/embedded/embedded_metadata_store.h"
 #include "controller/backup/restore.h"
 #include "controller/server/controller.h"
+#include "controller/users/follower.h"
 #include "segmentstore/storage/history/history_file.h"
 #include "segmentstore/storage/history/storage_history.h"
 #include "segmentstore/storage/open/open_storage.h"
@@ -70,6 +71,7 @@ private:
     std::unique_ptr<segmentstore::SegmentStore> store_;
     std::optional<recovery::CopyKeeper> copy_keeper_;
     cluster::ChoreRunner chores_{runtime_, [this](cluster::Chore chore) { return begin_chore(chore); }};
+    controller::users::Follower* users_ = nullptr;
     std::unique_ptr<controller::Controller> controller_;
     std::optional<segmentstore::LoadReporter> load_reporter_;
     kafka::topic_service::ClusterMap kafka_cluster_;
@@ -103,6 +105,7 @@ Task<Result<void>> StandaloneServer::start() {
             ErrorCode::kInvalidArgument,
             settings_.kafka.port.culprit() + ": the Kafka port needs a controller; run 'millrace standalone'"};
     }
+    if (has_controller()) users_ = security_.stored_users();
     process_.measure(engine_);
     MR_CO_TRY_VOID(co_await process_.lock_data_directory());
     MR_CO_TRY_VOID(co_await refuse_nodes_directory(runtime_.disk, directory));
@@ -215,6 +218,8 @@ Task<Result<std::unique_ptr<storage::LongTermStorage>>> StandaloneServer::guard(
 
 Task<Result<void>> StandaloneServer::start_controller() {
     process_.warn_of_advertised_ipv6();
+    // A restore has suspended the stored users by now.
+    if (users_ != nullptr) users_->start(controller::users::only(*metadata_));
     controller::ControllerOptions options = process_.controller_options();
     options.advertise = {.host = security_.host_for_clients(), .port = 0};
     options.segment_store = {.host = options.advertise.host, .port = store_->local().port};
@@ -233,6 +238,7 @@ Task<Result<void>> StandaloneServer::start_controller() {
 Task<void> StandaloneServer::close() {
     if (load_reporter_) co_await load_reporter_->close();
     if (controller_) co_await controller_->close(Deadline::after(runtime_.clock, *settings_.stop_grace));
+    if (users_ != nullptr) co_await users_->close();
     co_await chores_.close();
     if (store_) {
         co_await store_->close();

@@ -4,6 +4,7 @@
 #include "common/auth/attempts.h"
 #include "common/auth/bearer.h"
 #include "common/auth/crypto.h"
+#include "common/auth/seal.h"
 #include "common/auth/tokens.h"
 #include "common/auth/users.h"
 #include "common/base/text.h"
@@ -91,6 +92,10 @@ void scram_messages(ByteView input) {
 void users_file(ByteView input) {
     const ByteBuffer own = own_buffer(input);
     const std::string_view text = as_text(own.view());
+    static const auto keys = auth::SealKeys::parse(std::string(64, 'k')).value();
+    const std::string sealed = keys.seal("/p", text);
+    MR_CHECK(keys.open("/p", sealed).value() == text && !keys.open("/p", text) &&
+             !keys.open("/p", sealed.substr(0, 9) + std::string{text}));
     const auto users = auth::Users::parse(text);
     if (!users) {
         MR_CHECK(users.error().is(ErrorCode::kInvalidArgument) || users.error().is(ErrorCode::kTooLarge));

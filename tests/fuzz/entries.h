@@ -50,7 +50,7 @@ void delegation_token(ByteView input);
 void bearer_token(ByteView input);
 // The two messages of a SCRAM client, on two lines.
 void scram_messages(ByteView input);
-// Parses a users file, and edits it.
+// Parses a users file, edits it, and seals it.
 void users_file(ByteView input);
 // Decodes a slot of the audit log.
 void audit_slot(ByteView input);

@@ -48,6 +48,8 @@ KAFKA_OPERATIONS = {name for name, each in OPERATIONS.items() if "kafka-groups" 
 KAFKA_TRANSACTION_OPERATIONS = {name for name, each in OPERATIONS.items() if "kafka-transactions" in each.path}
 # Likewise tests/system/kafka/queues_test.py.
 QUEUE_OPERATIONS = {name for name, each in OPERATIONS.items() if "/queues/" in each.path}
+# These need security.
+USER_OPERATIONS = {name for name, each in OPERATIONS.items() if "/v1/users" in each.path}
 KAFKA_PORT_OPERATIONS = KAFKA_OPERATIONS | KAFKA_TRANSACTION_OPERATIONS | QUEUE_OPERATIONS
 
 

@@ -37,7 +37,7 @@ FORBIDDEN = [
 # Most folders of the controller are one library, so the linker cannot check their order. Each may include earlier ones.
 CONTROLLER_ORDER = (
     *("stream", "store", "schemas", "segments", "workflow", "time", "retention", "tables", "scopes", "service"),
-    *("scaling", "cluster", "transactions", "bookmarks", "workers", "server", "access", "backup"),
+    *("scaling", "cluster", "transactions", "bookmarks", "workers", "users", "server", "access", "backup"),
 )
 # Controllers, segment stores and commands all read the records of a cluster.
 EXCEPTIONS = {

@@ -90,6 +90,8 @@ namespace millrace::kafka {
     X(ThrottlingQuotaExceeded, 89)            \
     X(ProducerFenced, 90)                     \
     X(ResourceNotFound, 91)                   \
+    X(DuplicateResource, 92)                  \
+    X(UnacceptableCredential, 93)             \
     X(UnknownTopicId, 100)                    \
     X(TransactionalIdNotFound, 105)           \
     X(FencedMemberEpoch, 110)                 \

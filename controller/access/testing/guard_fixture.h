@@ -14,6 +14,7 @@
 #include "controller/access/lookups.h"
 #include "controller/server/controller.h"
 #include "controller/testing/scripted_store.h"
+#include "controller/users/follower.h"
 #include "proto/records/overview.pb.h"
 #include "proto/records/schemas.pb.h"
 
@@ -141,6 +142,7 @@ protected:
     ~GuardFixture() override {
         world_.run([this]() -> Task<void> {
             co_await controller_->close(Deadline::after(world_.clock(), std::chrono::seconds{1}));
+            co_await follower_.close();
             co_await store_.close();
             co_await authenticator_.close();
         });
@@ -151,7 +153,7 @@ protected:
         lines_[name] = rules.empty() ? "" : name + ":" + (hash.empty() ? hash_ : hash) + ":" + rules + "\n";
         std::string file;
         for (const auto& entry : lines_) file += entry.second;
-        authenticator_.set_users(auth::Users::parse(file).value());
+        directory_.set_file(auth::Users::parse(file).value());
     }
 
     Result<std::string> send(rpc::Request request) {
@@ -200,6 +202,8 @@ protected:
     auth::Authenticator authenticator_{runtime_, tokens_, {.bearer = {}, .node_names = {"node"}}};
     ScriptedStore store_{world_.add_node("store").runtime()};
     metadata::MemoryMetadataStore metadata_{world_.clock()};
+    auth::Directory directory_{[this](auth::Users users) { authenticator_.set_users(std::move(users)); }};
+    users::Follower follower_{runtime_, directory_};
     std::unique_ptr<rpc::Rpc> guard_;
     Port* port_ = nullptr;
 
@@ -223,6 +227,9 @@ private:
         ControllerOptions options;
         MR_CO_TRY(options.segment_store, co_await store_.listen(store_address_));
         options.node_token = [this] { return tokens_.node_token(); };
+        directory_.set_keys(auth::SealKeys::parse(auth::generate_token_key()).value());
+        follower_.start(users::only(metadata_));
+        options.users = {&follower_};
         MR_CO_TRY(controller_, co_await Controller::start(runtime_, unguarded_, metadata_, options));
         Handlers recorded;
         for (const auto& entry : unguarded_.handlers) {

@@ -16,6 +16,7 @@
 #include "controller/cluster/cluster_changes.h"
 #include "controller/server/cluster_share.h"
 #include "controller/store/bookmark_store.h"
+#include "controller/users/follower.h"
 #include "segmentstore/storage/history/storage_history.h"
 #include "segmentstore/storage/open/open_storage.h"
 #include "server/frontend/version.h"
@@ -131,6 +132,7 @@ private:
     metadata::KeptSessions sessions_{runtime_, "ZooKeeper at " + *settings_.zookeeper,
                                      std::bind_front(&NodeServer::open_session, this)};
     Agreement agreement_{runtime_, sessions_, security_};
+    controller::users::Follower* users_ = nullptr;
     std::string cluster_;  // its id in hex, once this node has joined
     std::uint64_t place_ = 0;
     std::optional<Headroom> headroom_;
@@ -167,6 +169,7 @@ Task<Result<void>> NodeServer::serve() {
 }
 
 Task<Result<void>> NodeServer::start() {
+    users_ = security_.stored_users();
     std::optional<NodeIdentity> identity;
     if (settings_.is_store) {
         MR_CO_TRY(identity, co_await open_data_directory());
@@ -191,6 +194,7 @@ Task<Result<void>> NodeServer::start() {
     MR_CO_TRY_VOID(co_await raise_level(runtime_, sessions_, *settings_.session));
     MR_CO_TRY(const std::uint32_t id, co_await identify(joined, identity));
     co_await agreement_.start(id);
+    if (users_ != nullptr) users_->start([this] { return sessions_.current(); }, id);
     MR_LOG_INFO("joined the cluster", {"zookeeper", *settings_.zookeeper}, {"node", id});
     if (joined.storage) {
         storage::limit_uploads(*joined.storage, settings_.memory_shares().uploads);
@@ -409,6 +413,7 @@ Task<void> NodeServer::close() {
     if (node_) co_await node_->close();
     co_await sessions_.close();
     co_await agreement_.close();
+    if (users_ != nullptr) co_await users_->close();
     if (disk_) co_await disk_->close();
     if (copy_keeper_) co_await copy_keeper_->close();
     if (group_changes_) co_await group_changes_->close();

@@ -4,7 +4,7 @@
 millrace_library(sim_cluster
   SOURCES draws.cc embedded_metadata.cc node_faults.cc reply_faults.cc sim_cluster.cc sim_documents.cc sim_nodes.cc
     sim_operator.cc stream_workload.cc transaction_load.cc
-  USES node node_kafka frontend broker cluster bookie ledger keyvalue_testing ledger_testing storage_testing client controller port store metadata_testing metadata sim_rpc sim history wire model runtime base)
+  USES auth node node_kafka frontend broker cluster bookie ledger keyvalue_testing ledger_testing storage_testing client controller port store metadata_testing metadata sim_rpc sim history wire model runtime base)
 # The server's allocator also makes a seed cheaper. Sanitizers bring their own.
 if(NOT MILLRACE_SANITIZER)
   find_library(MILLRACE_JEMALLOC jemalloc REQUIRED)
@@ -20,7 +20,7 @@ millrace_test(sim_transactions SOURCES transaction_seeds_test.cc transaction_tes
   USES sim_cluster sim telemetry SANITIZER none COST 40)
 millrace_test(sim_timelines SOURCES ownership_test.cc recoveries_test.cc timelines_test.cc
   USES sim_cluster sim recovery storage_history telemetry SANITIZER none COST 60)
-millrace_test(sim_controllers SOURCES controllers_test.cc late_creation_test.cc
+millrace_test(sim_controllers SOURCES controllers_test.cc late_creation_test.cc users_test.cc
   USES sim_cluster sim telemetry SANITIZER none)
 millrace_test(sim_tables SOURCES table_test.cc USES sim_cluster sim telemetry SANITIZER none)
 millrace_test(sim_late_requests SOURCES late_requests.cc late_requests_test.cc late_workload.cc

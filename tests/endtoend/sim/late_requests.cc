@@ -73,7 +73,12 @@ private:
 
 LateRequests::LateRequests(std::uint64_t seed)
     : world_{seed},
-      nodes_{world_, {.containers = 3, .log = cluster::LogKind::kBuiltIn, .serves_kafka = true, .serves_tables = true}},
+      nodes_{world_,
+             {.containers = 3,
+              .log = cluster::LogKind::kBuiltIn,
+              .serves_kafka = true,
+              .serves_tables = true,
+              .stores_users = true}},
       lines_{std::make_unique<Lines>(*this)} {
     using namespace std::chrono_literals;
     nodes_.start();
@@ -122,7 +127,9 @@ LateRequests::State LateRequests::state(const std::vector<std::string>& scopes) 
         records::WriterMarkRecord writer;
         const bool is_removed_writer =
             path.starts_with(store::kWriters) && writer.ParseFromString(value) && writer.removed();
-        if (!value.empty() && (path.starts_with(store::kScopes) || path == cluster::kSettingsPath || is_removed_writer))
+        const bool has_users = path.starts_with(store::kUsers) && path != store::kUsers;
+        if (!value.empty() &&
+            (path.starts_with(store::kScopes) || path == cluster::kSettingsPath || is_removed_writer || has_users))
             state[path] = value;
     }
     for (const std::string& scope : scopes) {

@@ -87,6 +87,7 @@ TEST(SimLateRequestsMutants, AStreamThatForgetsItsChanges) {
 TEST(SimLateRequestsMutants, ACreationAfterARemoval) {
     expect_harm("controller.creation_ignores_ticket", {"createScope", "createStream", "createKeyValueTable"});
 }
+TEST(SimLateRequestsMutants, UsersWithoutTickets) { expect_harm("users.change_ignores_tickets", {"changeUsers"}); }
 TEST(SimLateRequestsMutants, GroupsByNameAlone) {
     expect_harm("groups.no_tickets", {"CREATE_SHARE", "RESET", "CONFIGURE", "DELETE"});
 }

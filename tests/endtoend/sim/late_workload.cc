@@ -13,6 +13,7 @@
 #include "proto/records/schemas.pb.h"
 #include "proto/records/topic_calls.pb.h"
 #include "server/frontend/kafka_groups.h"
+#include "server/frontend/users.h"
 #include "tests/endtoend/sim/late_requests.h"
 
 namespace millrace::testing {
@@ -284,6 +285,9 @@ private:
             {1, [this] { return change_kafka_group(Groups::ABORT_TRANSACTION); }},
             {1, [this] { return call_the_roll(); }},
             {1, of([this] { return controller().call(std::string{proto::kResumeRetentionMethod}, ""); })},
+            {2,
+             of([this] { return server::change_users(controller(), server::put_user(nullptr, {"u", {}, {}}, {})); })},
+            {2, of([this] { return server::change_users(controller(), server::remove_user("u")); })},
         };
     }
 

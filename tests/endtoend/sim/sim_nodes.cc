@@ -13,6 +13,7 @@
 #include "common/cluster/records.h"
 #include "common/keyvalue/testing/fake_engine.h"
 #include "common/model/segment_name.h"
+#include "controller/users/follower.h"
 #include "proto/controller/methods.h"
 #include "proto/controller/queue_calls.h"
 #include "segmentstore/log/ledger/log_record_format.h"
@@ -76,6 +77,9 @@ struct SimNodes::Process {
     std::optional<kafka::Broker> kafka;
     std::optional<server::DiskGuard> disk;
     std::optional<storage::StorageHistory> history;
+    auth::Users users;
+    auth::Directory directory{[this](auth::Users all) { users = std::move(all); }};
+    controller::users::Follower follower{runtime, directory};
     std::optional<server::ClusterNode> node;
     storage::SharedStorage::Client* storage = nullptr;  // the node owns it
     bool ready = false;
@@ -146,6 +150,15 @@ void SimNodes::garble_storage(std::uint32_t node, bool garbled) {
 const server::ClusterNode* SimNodes::node(std::uint32_t node) const {
     const auto& process = machines_.at(node - 1).process;
     return process && process->node ? &*process->node : nullptr;
+}
+
+const auth::Users* SimNodes::users(std::uint32_t node) const {
+    return runs(node) ? &machines_.at(node - 1).process->users : nullptr;
+}
+
+auth::Directory& SimNodes::directory(std::uint32_t node) { return machines_.at(node - 1).process->directory; }
+const controller::users::Follower& SimNodes::follower(std::uint32_t node) const {
+    return machines_.at(node - 1).process->follower;
 }
 
 bookie::Bookie* SimNodes::built_in(std::uint32_t number) const {
@@ -411,6 +424,7 @@ Task<void> SimNodes::live(std::uint32_t node, std::shared_ptr<Process> process) 
     }
     if (process->node) co_await process->node->close();
     co_await process->sessions.kept.close();
+    co_await process->follower.close();
     if (process->disk) co_await process->disk->close();
     if (process->history) co_await process->history->close();
     if (process->kafka) co_await process->kafka->close();
@@ -444,6 +458,10 @@ Task<Result<void>> SimNodes::serve(std::uint32_t node, Process& process) {
                                  .is_dispensable = true,
                                  .birth = [&machine] { return machine.birth; },
                                  .on_lost = [this](const Error& error) { broken_promises_ += error.detail() + "; "; }});
+    }
+    if (options_.stores_users) {
+        process.directory.set_keys(auth::SealKeys::parse(std::string(64, 'k')).value());
+        process.follower.start([&process] { return process.sessions.kept.current(); }, machine.roles.id);
     }
     process.node.emplace(process.runtime, process.sessions.kept, *process.rpc,
                          server::ClusterNodeOptions{.id = machine.roles.id,
@@ -502,6 +520,7 @@ Task<Result<void>> SimNodes::serve(std::uint32_t node, Process& process) {
     }
     if (machine.roles.controller) {
         controller::ControllerOptions control{.listen = {host, kControllerPort}};
+        if (options_.stores_users) control.users = {&process.follower, true, 1};
         if (process.kafka) control.drop_groups = std::bind_front(&kafka::Broker::drop_scope, &*process.kafka);
         MR_CO_TRY_VOID(co_await process.node->start_controller(std::move(control)));
     }

@@ -23,6 +23,14 @@
 #include "server/node/disk_records.h"
 #include "tests/endtoend/sim/sim_servers.h"
 
+namespace millrace::auth {
+class Directory;
+class Users;
+}  // namespace millrace::auth
+namespace millrace::controller::users {
+class Follower;
+}
+
 namespace millrace::testing {
 
 struct SimDocuments;
@@ -61,7 +69,8 @@ public:
         bool may_refuse = false;    // a node that refuses its storage stays down; otherwise that fails the test
         bool serves_kafka = false;  // every node has a Kafka port, and needs both roles
         bool serves_tables = false;
-        bool fills_disks = false;  // the own faults fill all disks and the storage at once
+        bool stores_users = false;  // the nodes follow the stored users, but no port asks for a login
+        bool fills_disks = false;   // the own faults fill all disks and the storage at once
         // These two make a second timeline: a copy of `original`, with the same storage, on hosts named "copy-...".
         SimNodes* original = nullptr;
         const Image* image = nullptr;
@@ -110,6 +119,11 @@ public:
     sim::Node& machine(std::uint32_t node);
     // Null while it does not run.
     const server::ClusterNode* node(std::uint32_t node) const;
+    // The users in force there. Null while the node does not run. REQUIRES: `stores_users`.
+    const auth::Users* users(std::uint32_t node) const;
+    // REQUIRES: the node runs.
+    auth::Directory& directory(std::uint32_t node);
+    const controller::users::Follower& follower(std::uint32_t node) const;
     // The node's built-in bookie; null while its journal is not open.
     bookie::Bookie* built_in(std::uint32_t node) const;
     // A fake Apache bookie.

@@ -13,11 +13,12 @@ import subprocess
 import time
 import unittest
 
-from lib.harness import MILLRACE, SystemTest, run, wait_for
+from lib.harness import MILLRACE, SystemTest, run
 from lib.loads import Load
 from lib.manifests import FOUR_NODES, ON_S3, ON_VOLUME, PAGE, needs_kustomize, objects_in, render_overlay
 from lib.namespaces import CLIENTS, in_own_network
 from lib.pods import Cluster
+from lib.secure import write_private
 from lib.storage_servers import BUCKET, KEYS, S3Server, isolate_from_aws
 
 CONTROLLER = re.search(r"connects to `(.*?)`", PAGE)[1]
@@ -102,10 +103,10 @@ class PodsTest(SystemTest):
         self.inside("scope", "create", "demo")
         self.inside("stream", "create", "demo/lines", "--segments", "4")
         self.inside("write", "demo/lines", stdin=b"one\n")
-        self.follow_page("(umask 077; millrace user add")
-        self.cluster.update_secret()
+        password = self.inside("user", "add", "shop", "--write", "demo", "--generate")
+        write_private(self.path("shop.password"), password.decode())
         login = ("--user", "shop", "--password-file", self.path("shop.password"))
-        wait_for(lambda: run("read", "demo/lines", *login, controller=CONTROLLER).out == b"one\n", "the new user")
+        self.assertEqual(run("read", "demo/lines", *login, controller=CONTROLLER).out, b"one\n")
 
         load = Load(CONTROLLER, self.directory)
         self.addCleanup(load.close)

@@ -101,7 +101,7 @@ class ServersTest(SecureTest):
         s3 = S3Server("moto", self.directory)
         self.addCleanup(s3.close)
         page = (ROOT / "docs/operate/monitoring.md").read_text()
-        (add_user,) = re.findall(r"millrace (user add .*) --data-dir", page)
+        (add_user,) = re.findall(r"millrace (user add .*) >", page)
         added = run(*add_user.replace("'", "").split(), "--secrets-dir", str(self.secrets.directory))
         Path(self.path("millrace.password")).write_bytes(self.done(added).out)
         cluster = self.cluster = self.secure_cluster("--containers", "3", "--sample-period-seconds", "2")

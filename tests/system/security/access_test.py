@@ -249,9 +249,10 @@ class RoutesTest(AccessCase):
             "truncateStream": {"at": "tail"},
             "updatePolicies": {"retention": {"type": "none"}},
             "resetGroup": {"to": "head"},
+            "setUser": {"grant": {"read": [SCOPE]}},
         }
         names = {"scope": "empty" if name == "deleteScope" else SCOPE, "stream": "orders", "group": "printers"}
-        names |= {"table": "prices", "bookmark": "printers", "subject": "orders-value"}
+        names |= {"table": "prices", "bookmark": "printers", "subject": "orders-value", "user": "new"}
         values = {key: value for key, value in names.items() if f"{{{key}}}" in OPERATIONS[name].path}
         query = {"from": 0, "to": 1} if "Scaling" in name else {"segment": 0, "offset": 0} if name == "getEvent" else {}
         query |= {"at": "0:0"} if name == "getEventTimes" else {}

@@ -17,7 +17,7 @@ from pathlib import Path
 from lib.harness import StoreNode, SystemTest, connect, run, wait_for
 from lib.nodes import needs_zookeeper
 from lib.raw_frames import Connection
-from lib.rest_client import KAFKA_PORT_OPERATIONS, OPENAPI, OPERATIONS, Rest
+from lib.rest_client import KAFKA_PORT_OPERATIONS, OPENAPI, OPERATIONS, USER_OPERATIONS, Rest
 from lib.schemas import use_every_route
 from lib.secure import SecureTest, owner_of
 
@@ -83,7 +83,7 @@ class OperationsTest(RestCase):
         self.check_topics()
         use_every_route(self.rest, "shop")
         self.check_the_end()
-        self.assertEqual(self.rest.succeeded, set(OPERATIONS) - KAFKA_PORT_OPERATIONS)
+        self.assertEqual(self.rest.succeeded, set(OPERATIONS) - KAFKA_PORT_OPERATIONS - USER_OPERATIONS)
         self.assertEqual(self.running.terminate(), 0)
 
     def check_the_file(self):
@@ -404,7 +404,7 @@ class ChangesTest(RestCase):
         objects = {"stream": (*streams, "orders"), "subject": subjects}
         pairs = []
         for put, (method, path, _) in OPERATIONS.items():
-            if method == "PUT" and path in gets:
+            if method == "PUT" and path in gets and put not in USER_OPERATIONS:
                 kind = next((kind for kind in objects if f"{{{kind}}}" in path), None)
                 pairs += [(gets[path], put, scope | ({kind: one} if kind else {})) for one in objects.get(kind, [0])]
         self.assertEqual(len({put for _, put, _ in pairs}), 5)

@@ -9,6 +9,7 @@
 #include "common/sim/rpc/sim_rpc.h"
 #include "controller/access/guard.h"
 #include "controller/server/controller.h"
+#include "controller/users/follower.h"
 #include "proto/controller/methods.h"
 #include "proto/controller/queue_calls.h"
 #include "segmentstore/port/signed_tokens.h"
@@ -28,6 +29,8 @@ struct PortRig::Process {
     sim::SimLoops loops;
     auth::TokenAuthority tokens{runtime.clock};
     auth::Authenticator authenticator{runtime, tokens};
+    auth::Directory directory{[this](auth::Users users) { authenticator.set_users(std::move(users)); }};
+    controller::users::Follower follower{runtime, directory};
     std::unique_ptr<limits::Limits> limits{};
     server::rest::LocalCalls local_calls{};
     std::unique_ptr<rpc::Rpc> rpc{};
@@ -72,7 +75,10 @@ Task<Result<void>> PortRig::start_process() {
     process.rpc = process.local_calls.attach(std::make_unique<sim::SimRpc>(world_, node_));
     if (!users_.empty()) {
         MR_CO_TRY_VOID(process.tokens.load_keys(std::string(64, 'k')));
-        process.authenticator.set_users(auth::Users::parse(users_).value());
+        process.directory.set_file(auth::Users::parse(users_).value());
+        process.directory.set_keys(auth::SealKeys::parse(std::string(64, 'k')).value());
+        process.follower.start(controller::users::only(metadata_));
+        control.users = {&process.follower, true};
         options.authenticator = &process.authenticator;
         options.node_credentials = [&process] {
             return auth::Credentials{process.tokens.node_authorization(), "", ""};
@@ -101,6 +107,7 @@ void PortRig::stop() {
     if (!process_) return;
     world_.run([this]() -> Task<void> {
         co_await process_->controller->close(Deadline::after(process_->runtime.clock, 1s));
+        co_await process_->follower.close();
         co_await process_->store->close();
         co_await process_->broker->close();
         co_await process_->authenticator.close();
@@ -115,7 +122,7 @@ void PortRig::set_users(const std::vector<std::string>& lines) {
     users_.clear();
     const std::string hash = auth::PasswordHash::of("secret", 1).to_string();
     for (std::string line : lines) users_ += line.insert(line.find(':'), ":" + hash) + "\n";
-    if (process_) process_->authenticator.set_users(auth::Users::parse(users_).value());
+    if (process_) process_->directory.set_file(auth::Users::parse(users_).value());
 }
 
 segmentstore::SegmentStore& PortRig::store() { return *process_->store; }

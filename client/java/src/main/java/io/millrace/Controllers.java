@@ -55,6 +55,7 @@ final class Controllers {
             "openBookmark",
             "deleteBookmark",
             "changeSchemas",
+            "changeUsers",
             "createCopy",
             "changeCopy",
             "createTopic",
