@@ -80,6 +80,12 @@ Result<std::string> SealKeys::open(std::string_view path, std::string_view value
     return Error{ErrorCode::kCorrupt, "the value is damaged"};
 }
 
+std::vector<std::string> SealKeys::ids() const {
+    std::vector<std::string> all;
+    for (const std::string& key : keys_) all.push_back(encode_hex(key.substr(0, kSealIdBytes)));
+    return all;
+}
+
 bool SealKeys::is_current(std::string_view value) const { return !keys_.empty() && names_key(value, keys_.front()); }
 
 }  // namespace millrace::auth

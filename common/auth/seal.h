@@ -27,6 +27,8 @@ public:
     Result<std::string> open(std::string_view path, std::string_view value) const;
     // Whether the first key has sealed the value.
     bool is_current(std::string_view value) const;
+    // In hex digits, in the order of the keys.
+    std::vector<std::string> ids() const;
 
     bool operator==(const SealKeys&) const = default;
 

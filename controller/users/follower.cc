@@ -53,6 +53,7 @@ Task<Result<std::map<std::string, NodeReport>>> read_reports(metadata::MetadataS
         if (take_until(text, ' ') != "1") co_return ok();
         report.obeys = parse_number<std::uint64_t>(take_until(text, ' ')).value_or(0);
         report.file_digest = take_until(text, ' ');
+        report.key_ids = take_until(text, ' ');
         co_return ok();
     };
     MR_CO_TRY(auto nodes, co_await session.children(kReportsPath, {metadata::Freshness::kLatest}));
@@ -158,7 +159,8 @@ Task<Result<void>> Follower::read(metadata::MetadataStore& session) {
 }
 
 Task<Result<void>> Follower::publish(metadata::MetadataStore& session, std::uint64_t obeys) {
-    const std::string report = "1 " + std::to_string(obeys) + " " + directory_.file_digest();
+    const std::string report =
+        "1 " + std::to_string(obeys) + " " + directory_.file_digest() + " " + join(directory_.keys().ids(), ",");
     const bool exists = published_in_ == session.session();
     if (node_.empty() || (exists && report == published_)) co_return ok();
     const std::string path = kReportsPath + ("/" + node_);

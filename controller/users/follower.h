@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Keeps a process's copy of the stored users up to date (docs/internals/decisions/security.md#stored-users). A node
-// also reports in ZooKeeper which change it obeys, and the digest of its users file.
+// also reports in ZooKeeper which change it obeys, the digest of its users file, and its keys' ids.
 // Thread rule: the directory's executor. Lifetime: close() must have completed before destruction.
 #pragma once
 
@@ -41,8 +41,9 @@ struct Stored {
 };
 
 struct NodeReport {
-    std::uint64_t obeys = 0;  // the id of a change of the record
+    std::uint64_t obeys = 0;  // the id of a change of the record; 0 if the node cannot read all users
     std::string file_digest;
+    std::string key_ids;  // separated by commas
 };
 
 std::string bucket_path(std::size_t bucket);

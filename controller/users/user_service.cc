@@ -169,6 +169,7 @@ Task<Result<metadata::ChangeId>> UserService::commit(const records::UsersChange&
             MR_CO_TRY(ticket, co_await streams_.new_ticket());
         }
         MR_CO_TRY_VOID(co_await follower_->load());
+        if (cluster_.leads) MR_CO_TRY_VOID(co_await check_keys(request.discard()));
         const Stored& now = follower_->stored();
         records::UsersRecord record = now.record;
         if (now.stat) proto::drop_foreign_tickets(*record.mutable_tickets(), now.stat->changed.number());
@@ -210,6 +211,18 @@ Task<Result<metadata::ChangeId>> UserService::commit(const records::UsersChange&
     }
 }
 
+Task<Result<void>> UserService::check_keys(bool discards) {
+    MR_CO_TRY(const auto reports, co_await read_reports(nodes_.unsettled()));
+    const std::string first = follower_->directory().keys().ids().at(0);
+    for (const auto& [node, report] : reports) {
+        if (report.key_ids.find(first) == std::string::npos)
+            co_return refusal("node " + node + " lacks the first key of users.key; give all nodes the same file");
+        if (discards && report.obeys != 0 && !follower_->stored().damage().empty())
+            co_return refusal("node " + node + " can read all stored users; copy its users.key to the other nodes");
+    }
+    co_return ok();
+}
+
 Task<Result<void>> UserService::wait_for_nodes(metadata::ChangeId change) {
     if (MR_MUTANT("users.reply_before_the_nodes_obey")) co_return ok();
     Result<void> loaded = co_await follower_->load();
@@ -240,6 +253,7 @@ Task<void> UserService::tidy() {
     const auth::Directory& directory = follower_->directory();
     std::shared_ptr<const auth::Users> seen = cluster_.leads ? directory.file() : std::make_shared<const auth::Users>();
     const records::UsersChange no_request;
+    std::string logged;
     while (!gate_.closed()) {
         const std::shared_ptr<const auth::Users> file = directory.file();
         const auto differs = [](const auto& one, const auto& other) {
@@ -265,7 +279,9 @@ Task<void> UserService::tidy() {
             seen = file;
         } else {
             const Result<metadata::ChangeId> written = co_await commit(no_request, find_work);
-            if (!written) MR_LOG_WARN("the stored users cannot be updated yet", {"reason", written.error()});
+            const std::string reason = written ? "" : written.error().detail();
+            if (std::exchange(logged, reason) != reason && !written)
+                MR_LOG_WARN("the stored users cannot be updated yet", {"reason", reason});
             if (written) (void)co_await follower_->load();
             if (written || gate_.closed()) continue;
         }

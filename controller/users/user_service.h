@@ -52,6 +52,8 @@ private:
                                                             bool discards) const;
     // Returns the change of the record that includes the request. Only its ticket and its flags count.
     Task<Result<metadata::ChangeId>> commit(const records::UsersChange& request, Plan plan);
+    // Keeps a node with a wrong key from storing what the others cannot read, and from discarding what they can.
+    Task<Result<void>> check_keys(bool discards);
     Task<Result<void>> wait_for_nodes(metadata::ChangeId change);
     Task<void> tidy();
 

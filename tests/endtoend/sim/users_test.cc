@@ -208,6 +208,9 @@ TEST_F(StoredUsers, ReplaceFilesThatDiffer) {
 
 TEST_F(StoredUsers, SurviveANewKeyAndGoOnlyOnRequestWithoutOne) {
     ASSERT_TRUE(store("ann::").ok());
+    set_keys(1, "nk");  // the leader, too early
+    EXPECT_EQ(nodes_with("ann"), "123");
+    EXPECT_NE(nodes_->follower(1).warning(), "");
     for (const char* keys : {"kn", "nk", "n"}) {
         for (const std::uint32_t node : {2, 1, 3}) {
             set_keys(node, keys);
@@ -223,7 +226,9 @@ TEST_F(StoredUsers, SurviveANewKeyAndGoOnlyOnRequestWithoutOne) {
     EXPECT_FALSE(resume(false).ok());
     set_keys(2, "xn");
     EXPECT_EQ(nodes_with("ann"), "2");
+    EXPECT_THAT(resume(true).error().detail(), ::testing::HasSubstr("node 2 can read"));
     set_keys(2, "x");
+    EXPECT_EQ(nodes_with("ann"), "");
     EXPECT_TRUE(resume(true).ok());
     EXPECT_TRUE(store("bob::").ok());
     EXPECT_EQ(nodes_with("bob") + nodes_with("ann") + trouble(2), "123");

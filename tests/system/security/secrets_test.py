@@ -25,7 +25,7 @@ from lib.secure import Authority, Secrets, SecureNodes, SecureTest, base64url, o
 
 FREE_PORTS = ("--controller-port", "0", "--segmentstore-port", "0", "--http-port", "0")
 PAGES = ROOT / "docs/operate"
-FIRST_FILES = {"ca.pem", "ca.key", "token.key", "users", "admin.password", "admin.profile"}
+FIRST_FILES = {"ca.pem", "ca.key", "token.key", "users", "users.key", "admin.password", "admin.profile"}
 
 
 def contents(directory):
@@ -377,7 +377,7 @@ class PageTest(SystemTest):
     def test_the_commands_of_the_page(self):
         for heading in ("A cluster", "A certificate for a user"):
             self.assertTrue(list(self.follow(heading)))
-        issued = {"ca.pem", "node.pem", "node.key", "token.key", "users", "zookeeper.password"}
+        issued = {"ca.pem", "node.pem", "node.key", "token.key", "users", "users.key", "zookeeper.password"}
         self.assertEqual(set(contents(self.path("node1"))), issued)
         with open(self.path("node1/users"), "a") as users:
             users.write(f"ann::{owner_of('s')}\n")

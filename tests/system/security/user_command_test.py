@@ -140,7 +140,7 @@ class FileTest(SystemTest):
 
     def test_refuses_bad_input_and_changes_nothing(self):
         self.file.write_text("ann::\n")
-        self.refused(run("user", "list"), 2, "--users-file")
+        self.refused(self.user("list", "--profile", "/dev/null"), 2, "--users-file")
         self.refused(self.user("add", "ann", "--generate"), 1, "already exists")
         self.refused(self.user("add", "bob"), 2, "empty")
         self.refused(self.user("add", "bob", stdin=b"x" * 2000), 2, "1,024")
