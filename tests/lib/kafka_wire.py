@@ -6,6 +6,7 @@ import gzip
 import json
 import struct
 import subprocess
+from contextlib import closing
 
 from lib import ROOT
 from lib.harness import connect
@@ -95,13 +96,24 @@ class Peer:
         self.socket.sendall(struct.pack(">i", len(frame)) + frame)
         return self
 
+    def response(self):
+        """Returns the response to the last request, or CLOSED."""
+        try:
+            length = self.replies.read(4)
+        except ConnectionResetError:
+            return CLOSED
+        if not length:
+            return CLOSED
+        return self.translator.ask(**self.pending, response=self.replies.read(struct.unpack(">i", length)[0]))
+
     def receive(self):
-        """Returns the response to the last request, or CLOSED. Closes the connection."""
-        with self.socket, self.replies:
-            try:
-                length = self.replies.read(4)
-            except ConnectionResetError:
-                return CLOSED
-            if not length:
-                return CLOSED
-            return self.translator.ask(**self.pending, response=self.replies.read(struct.unpack(">i", length)[0]))
+        """As response(), but closes the connection."""
+        with closing(self):
+            return self.response()
+
+    def call(self, call, version, fields):
+        return self.send(call, version, **fields).response()
+
+    def close(self):
+        self.replies.close()
+        self.socket.close()

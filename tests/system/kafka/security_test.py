@@ -146,7 +146,7 @@ class SecurityTest(ClientCase):
         command = [installed("kafka-clients/franz-scram"), self.brokers, self.secrets.pem, "shop:app", "app_t"]
         self.assertEqual(output_of(command, new.encode()), b"SCRAM-SHA-256 0\nSCRAM-SHA-512 1\n")
 
-    def test_acls_show_the_rules_and_do_not_change(self):
+    def test_acls_show_the_rules_of_the_files_users_and_do_not_change_them(self):
         self.user(
             "grant", "eve", "--prefix", "kafka/a_", "--append", "kafka", "--rule", "prn::/scope:*/stream:pay,NONE"
         )
@@ -173,9 +173,9 @@ class SecurityTest(ClientCase):
         )
         self.assertIn("User:bob DENY ALL GROUP LITERAL *pay", listed(root, "GROUP"))
         self.assertNotIn("DENY", str(listed(root, "TRANSACTIONAL_ID")))
-        rule = ("TOPIC", "t", "LITERAL", "User:eve", "*", "READ", "ALLOW")
+        rule = ("TOPIC", "orders", "LITERAL", "User:eve", "*", "READ", "ALLOW")
         for command, futures in (
-            ("grant", root.create_acls([AclBinding(*rule)])),
+            ("import", root.create_acls([AclBinding(*rule)])),
             ("revoke", root.delete_acls([AclBindingFilter(*rule)])),
         ):
             (future,) = futures.values()

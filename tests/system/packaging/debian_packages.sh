@@ -148,7 +148,7 @@ step "purging"
 apt-get purge -y millrace >apt.log 2>&1
 grep 'are kept' apt.log
 [[ ! -e /etc/millrace.conf && -d /var/lib/millrace/journal ]]
-rm -r /var/lib/millrace
+rm -r /var/lib/millrace /var/lib/millrace-secrets
 deluser --quiet --system millrace
 install ./packages/millrace_*.deb
 scopes=$(millrace scope list --profile /var/lib/millrace/secrets/admin.profile)
