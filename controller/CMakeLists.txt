@@ -15,7 +15,7 @@ millrace_library(controller
     scaling/border_grid.cc scaling/key_profile.cc scaling/load_history.cc scaling/merges.cc scaling/planner.cc
     scaling/rate_record.cc scaling/scaler.cc scaling/scaling_metrics.cc scaling/stream_load.cc scopes/scope_deletion.cc
     segments/requests.cc segments/wire_segments.cc server/backup_age.cc
-    server/cluster_share.cc server/controller.cc server/node_facts.cc
+    server/cluster_share.cc server/controller.cc server/moments.cc server/node_facts.cc
     server/overview.cc service/change_stream.cc service/copy_calls.cc
     service/cut_calls.cc service/handlers.cc service/mark_calls.cc service/partition_calls.cc
     service/protocol.cc service/reader_group_calls.cc

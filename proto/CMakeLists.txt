@@ -9,6 +9,7 @@ protobuf_generate(
   PROTOS ${CMAKE_CURRENT_SOURCE_DIR}/controller/controller.proto ${CMAKE_CURRENT_SOURCE_DIR}/records/cluster.proto
          ${CMAKE_CURRENT_SOURCE_DIR}/records/bookmarks.proto ${CMAKE_CURRENT_SOURCE_DIR}/records/histories.proto
          ${CMAKE_CURRENT_SOURCE_DIR}/records/controller.proto ${CMAKE_CURRENT_SOURCE_DIR}/records/log.proto
+         ${CMAKE_CURRENT_SOURCE_DIR}/records/moments.proto
          ${CMAKE_CURRENT_SOURCE_DIR}/records/copy_calls.proto ${CMAKE_CURRENT_SOURCE_DIR}/records/queue_calls.proto
          ${CMAKE_CURRENT_SOURCE_DIR}/records/tables.proto ${CMAKE_CURRENT_SOURCE_DIR}/records/transaction_calls.proto
          ${CMAKE_CURRENT_SOURCE_DIR}/records/transactions.proto ${CMAKE_CURRENT_SOURCE_DIR}/records/disk.proto
@@ -37,7 +38,7 @@ millrace_test(proto
   USES proto model base)
 set(sources controller/cluster.proto controller/controller.proto records/cluster.proto records/controller.proto records/log.proto
   records/bookmarks.proto records/histories.proto records/workers.proto
-  records/copy_calls.proto records/queue_calls.proto records/users.proto
+  records/copy_calls.proto records/moments.proto records/queue_calls.proto records/users.proto
   records/tables.proto records/transactions.proto records/disk.proto records/overview.proto records/schemas.proto
   records/kafka_groups.proto records/topic_calls.proto records/transaction_calls.proto testing/uncommented.proto)
 list(TRANSFORM sources PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/)

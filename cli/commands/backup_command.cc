@@ -28,6 +28,8 @@ namespace {
 
 constexpr std::chrono::seconds kProgressEvery{3};
 constexpr std::chrono::hours kFlushLimit{1};
+// Longer than a failover takes.
+constexpr std::chrono::seconds kUnservedMax{60};
 
 struct BackupArguments {
     std::string storage;
@@ -36,11 +38,8 @@ struct BackupArguments {
 };
 
 nlohmann::ordered_json backup_as_json(const recovery::Manifest& backup) {
-    return {{"number", backup.number},
-            {"time_ms", backup.metadata.taken_ms},
-            {"objects", backup.objects.size()},
-            {"bytes", backup.bytes()},
-            {"complete", backup.is_complete()}};
+    return {{"number", backup.number}, {"time_ms", backup.metadata.taken_ms}, {"objects", backup.objects.size()},
+            {"bytes", backup.bytes()}, {"complete", backup.is_complete()},    {"one_moment", !backup.moment.empty()}};
 }
 
 std::string size_text(std::uint64_t bytes) { return rounded_size(static_cast<double>(bytes)); }
@@ -49,16 +48,16 @@ Task<Result<recovery::BackupResult>> take_backup(Runtime runtime, client::Contro
                                                  const CommandLine& line, std::string place,
                                                  recovery::BackupRequest request) {
     MonotonicTime quiet_until;
-    server::ClusterOperator remote{
-        runtime.clock,
-        [&](std::string method, std::string body) { return controllers.call(std::move(method), std::move(body)); },
-        [&](const std::string& reasons) {
-            if (runtime.clock.now() >= quiet_until) remark(line, "waiting: " + reasons);
-        }};
+    request.call = [&](std::string method, std::string body) {
+        return controllers.call(std::move(method), std::move(body));
+    };
+    server::ClusterOperator remote{runtime.clock, request.call, [&](const std::string& reasons) {
+                                       if (runtime.clock.now() >= quiet_until) remark(line, "waiting: " + reasons);
+                                   }};
     request.flush = [&]() -> Task<Result<void>> {
         quiet_until = runtime.clock.now() + kProgressEvery;
         remark(line, "flushing the servers");
-        MR_CO_TRY_VOID(co_await remote.flush(Deadline::after(runtime.clock, kFlushLimit)));
+        MR_CO_TRY_VOID(co_await remote.flush(Deadline::after(runtime.clock, kFlushLimit), kUnservedMax));
         co_return ok();
     };
     request.progress = progress_printer(runtime, line);
@@ -124,6 +123,8 @@ int run_backup(const CommandLine& line, const BackupArguments& arguments) {
                                  (removed > 0 ? ", and removed " + counted(removed, "older backup") : "");
         if (report_done(line, done) != kDone) return kFailed;
     }
+    if (result->manifest.moment.empty() && result->damage.empty())
+        remark(line, "the backup is not one moment, because the servers' upgrade is not finished");
     for (const std::string& sentence : result->damage) fail(line, {ErrorCode::kCorrupt, sentence});
     return result->damage.empty() ? kDone : kFailed;
 }

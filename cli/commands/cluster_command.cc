@@ -254,6 +254,17 @@ void add_maintenance_commands(CLI::App& commands, CommandLine& line, const Share
         });
 
     add_cluster_command(
+        commands, line, "resume-bookmarks", "Let programs open their bookmarks again after a recovery",
+        "After a recovery, a bookmark may not fit its program's output, so that the program skips or repeats some.\n"
+        "Programs cannot open bookmarks until this command, on a standalone server too. Check them first.\n"
+        "Examples:\n"
+        "  millrace cluster resume-bookmarks",
+        [&line] {
+            const auto reply = call_controller(line, proto::kResumeBookmarksMethod, "", "hold on bookmarks");
+            return reply ? report_done(line, "bookmarks can be opened") : fail(line, reply.error());
+        });
+
+    add_cluster_command(
         commands, line, "finish-upgrade", "Enable the new features after all nodes have been upgraded",
         "The command raises the cluster's feature level. Older versions cannot join afterwards, and there\n"
         "is no way back. It fails while any node is gone or runs an older version.\n"

@@ -190,7 +190,8 @@ Task<Result<void>> recover_standalone(Runtime runtime, const CommandLine& line, 
 }
 
 Task<Result<void>> recover_from(std::string place, Runtime runtime, metadata::MetadataStore* session,
-                                const CommandLine& line, const Tool& tool) {
+                                const CommandLine& line, const Tool& tool,
+                                const recovery::SavedMoment* moment = nullptr) {
     bool has_damage = false;
     const auto print = [&](const recovery::RecoveryReport& report) -> Result<std::string> {
         has_damage = report.has_damage;
@@ -206,6 +207,7 @@ Task<Result<void>> recover_from(std::string place, Runtime runtime, metadata::Me
         co_return Error{ErrorCode::kInUse, "a server is running on '" + directory + "'. Stop all nodes first"};
     }
     request.force = tool.force;
+    request.moment = moment;
     request.engine = keyvalue::make_rocksdb_engine({});
     if (!tool.dry_run && session == nullptr)
         co_return co_await recover_standalone(runtime, line, tool, std::move(request));
@@ -256,7 +258,9 @@ Task<Result<void>> restore_action(Runtime runtime, metadata::MetadataStore* sess
         co_return ok();
     }
     server::secrets::close_new_files_to_others();
-    request.recover = [&, place = request.storage] { return recover_from(place, runtime, session, line, tool); };
+    request.recover = [&, place = request.storage](const recovery::SavedMoment* moment) {
+        return recover_from(place, runtime, session, line, tool, moment);
+    };
     MR_CO_TRY_VOID(co_await recovery::restore_backup(runtime, session, std::move(request)));
     remark(line, "a backup has no users and no keys. With security on, give the servers their secrets again");
     co_return ok();

@@ -30,13 +30,14 @@ std::string end_position(const controller::backup::RecoveredStream& stream) {
 }
 
 std::string closing_text(const recovery::RecoveryReport& report) {
+    if (report.is_moment) return "Restart the programs that have used the old servers. They go on from that moment.";
     const std::string metadata =
         "Unfinished transactions are lost, and so are new streams and other changes after the saved metadata that no "
         "line above names.\nIf a program or a Flink job has saved a position beyond the END of its stream, move it "
         "back. Millrace's readers refuse it, but Pravega's can skip events.";
     if (!report.has_read_logs) {
-        return "Events and table changes after the times above were never tiered, and are lost; the storage cannot "
-               "tell how many there were.\nWith their own storage, the old nodes' disks could bring back more: name "
+        return "Events and table changes after the times above are lost, if there were any; the storage "
+               "cannot tell.\nWith their own storage, the old nodes' disks could bring back more: name "
                "their data directories in 'millrace admin recover --node-dir'.\n" +
                metadata;
     }
@@ -65,7 +66,9 @@ std::string report_as_text(const recovery::RecoveryReport& report) {
     }
     std::string text = "metadata: " + report.copy +
                        (report.copy_ms > 0 ? ", saved at " + complete_text(report.copy_ms) : "") + "\n\n" +
-                       format_table(containers) + "\n\n" + format_table(streams) + "\n\n";
+                       format_table(containers);
+    if (report.is_moment) text = "Everything is as it was at " + complete_text(report.copy_ms) + ".";
+    text += "\n\n" + format_table(streams) + "\n\n";
     for (const controller::backup::Finding& finding : report.findings)
         text += finding.subject + ": " + finding.text + "\n";
     text += closing_text(report);
@@ -95,6 +98,7 @@ std::string report_as_json(const recovery::RecoveryReport& report) {
     }
     return server::json_text({{"metadata", report.copy},
                               {"metadata_saved", complete_text(report.copy_ms)},
+                              {"one_moment", report.is_moment},
                               {"containers", containers},
                               {"streams", streams},
                               {"findings", findings}});

@@ -139,6 +139,7 @@ Task<Result<void>> BookmarkCore::submit(TransactionCores transactions, BookmarkR
         one.set_stream(transaction->stream().stream);
         one.set_high(static_cast<std::uint64_t>(transaction->id().high));
         one.set_low(static_cast<std::uint64_t>(transaction->id().low));
+        one.set_size(transaction->size());
     }
     const std::string subject = "the commit of bookmark " + name_.to_string();
     const std::string bytes = request.SerializeAsString();

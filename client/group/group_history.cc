@@ -3,6 +3,7 @@
 
 #include "client/group/calls.h"
 #include "client/streams/histories.h"
+#include "proto/controller/moments.h"
 
 namespace millrace::client::group {
 
@@ -16,7 +17,8 @@ Task<Result<records::Histories>> visible_histories(ClientCore& client, StreamNam
 }
 
 std::uint32_t last_ended(const records::Histories& histories) {
-    return histories.ended().empty() ? histories.current() : histories.ended().rbegin()->id();
+    const records::EndedHistory* const recovered = proto::last_recovered(histories);
+    return recovered != nullptr ? recovered->id() : histories.current();
 }
 
 }  // namespace
@@ -24,9 +26,8 @@ std::uint32_t last_ended(const records::Histories& histories) {
 Task<Result<bool>> predates_restore(ClientCore& client, GroupName group, std::int64_t revision) {
     const StreamName log{group.scope, std::string{kStateStreamPrefix} + group.group};
     MR_CO_TRY(const records::Histories histories, co_await visible_histories(client, log));
-    if (histories.ended().empty()) co_return false;
-    const auto& lengths = histories.ended().rbegin()->offsets();
-    co_return lengths.size() == 1 && lengths[0] == revision;
+    const records::EndedHistory* const recovered = proto::last_recovered(histories);
+    co_return recovered != nullptr && recovered->offsets_size() == 1 && recovered->offsets(0) == revision;
 }
 
 Task<Result<std::uint32_t>> history_in(ClientCore& client, StreamName stream, bool predates) {

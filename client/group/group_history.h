@@ -10,7 +10,7 @@
 
 namespace millrace::client::group {
 
-// Whether the log, which ends at `revision`, has not grown since a restore or a recovery.
+// Whether the log, which ends at `revision`, has not grown since a recovery. A restore of one moment does not count.
 Task<Result<bool>> predates_restore(ClientCore& client, GroupName group, std::int64_t revision);
 // The history of the group's offsets in this stream.
 Task<Result<std::uint32_t>> history_in(ClientCore& client, StreamName stream, bool predates);

@@ -13,7 +13,9 @@
 #include "client/keyed/workers_admin.h"
 #include "client/streams/histories.h"
 #include "client/table/calls.h"
+#include "common/base/text.h"
 #include "common/runtime/mutant.h"
+#include "proto/controller/moments.h"
 
 namespace millrace::client::keyed {
 
@@ -206,9 +208,9 @@ private:
         const StreamName log{group_.scope, std::string{group::kStateStreamPrefix} + group_.group};
         MR_CO_TRY(const records::Histories histories, co_await fetch_histories(client_.controller, log));
         const std::string same_group = "1 " + group_.to_string() + " " + to_hex(state().config.id) + " ";
-        // Below feature level 6 a controller names the history 0, and a restored cluster is never below it.
-        const bool has_same_history = binding->ends_with(" " + std::to_string(histories.current())) ||
-                                      (binding->ends_with(" 0") && histories.ended().empty());
+        // Below feature level 6 a controller names the history 0.
+        const auto history = parse_number<std::uint32_t>(std::string_view{*binding}.substr(binding->rfind(' ') + 1));
+        const bool has_same_history = history && proto::has_only_moments_since(histories, *history);
         if (binding->starts_with(same_group) && !has_same_history) co_return Record::RESTORED;
         const bool fits = binding->starts_with(same_group + std::to_string(state().config.generation) + " ");
         co_return fits ? Record::NONE : Record::OLD_STATES;

@@ -102,7 +102,7 @@ Range::Range(Workplace& workplace, const SharedRecord& record, const Grant& gran
               std::bind_front(&Range::time_for_merge, this)},
       bookmark_{workplace.client, {workplace.group.scope, workplace.group.group}, proto::nonce_in(id_)},
       stored_timers_{grant.timers} {
-    if (layout) table_.emplace(workplace.client, *layout);
+    if (layout) table_.emplace(workplace.client, *layout, workplace.group, *record);
     if (options_.on_timer || options_.expire_after.count() > 0)
         timers_.emplace(table_.value(), grant.timers, options_.expire_after.count(), record->expires_since_ms());
 }

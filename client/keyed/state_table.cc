@@ -5,6 +5,8 @@
 #include <array>
 #include <utility>
 
+#include "client/group/replica.h"
+#include "client/streams/histories.h"
 #include "client/table/calls.h"
 #include "client/table/iterator.h"
 #include "common/base/binary.h"
@@ -79,6 +81,13 @@ table::Layout for_worker(table::Layout layout) {
     return layout;
 }
 
+// A restored table gives out the versions of lost rows again, so their conditions no longer protect it.
+Task<Result<void>> check_same_history(ClientCore& client, StreamName log, std::uint32_t history) {
+    MR_CO_TRY(const records::Histories histories, co_await fetch_histories(client.controller, std::move(log)));
+    if (histories.current() == history) co_return ok();
+    co_return Error{ErrorCode::kFenced, "the server has been restored or recovered"};
+}
+
 }  // namespace
 
 bool is_layout_of(const table::Layout& layout, const records::WorkersRecord& record) {
@@ -95,6 +104,15 @@ Task<Result<table::Layout>> fetch_state_layout(ClientCore& client, const records
 
 StateTable::StateTable(ClientCore& client, table::Layout layout)
     : client_{client}, table_{client, window_, for_worker(std::move(layout)), {}} {}
+
+StateTable::StateTable(ClientCore& client, table::Layout layout, const GroupName& group,
+                       const records::WorkersRecord& record)
+    : StateTable{client, std::move(layout)} {
+    // A reset settles the table of a group whose history differs.
+    if (record.doubt() == records::WorkersRecord::RESTORED || MR_MUTANT("workers.update_after_restore")) return;
+    const StreamName log{group.scope, std::string{group::kStateStreamPrefix} + group.group};
+    table_.guard_updates(std::bind_front(check_same_history, std::ref(client), log, record.history()));
+}
 
 std::size_t StateTable::partition_of(const std::string& key) {
     padded_.assign(key).resize(static_cast<std::size_t>(table_.layout().config.primary_key_bytes));

@@ -12,6 +12,7 @@
 #include "client/keyed/slot_format.h"
 #include "client/keyed/state_rows.h"
 #include "client/table/table_core.h"
+#include "millrace/reader_group.h"
 #include "proto/records/workers.pb.h"
 
 namespace millrace::client::keyed {
@@ -52,6 +53,8 @@ Task<Result<table::Layout>> fetch_state_layout(ClientCore& client, const records
 class StateTable {
 public:
     StateTable(ClientCore& client, table::Layout layout);
+    // Its updates fail with kFenced once a restore or a recovery has outdated the record.
+    StateTable(ClientCore& client, table::Layout layout, const GroupName& group, const records::WorkersRecord& record);
 
     const table::Layout& layout() const { return table_.layout(); }
     // Returns about `count` rows from the start of the span. The result is empty only if the span is.

@@ -213,7 +213,7 @@ private:
         if (MR_MUTANT("workers.read_before_settling")) co_return ok();
         std::vector<KeyRange> own;
         for (const Grant& grant : grants) own.push_back(proto::keys_of(grant.range));
-        StateTable table{client_, *layout_};
+        StateTable table{client_, *layout_, workplace_.group, *record};
         MR_CO_TRY_VOID(co_await table.settle(*record, own));
         link().note_settled(*record);
         co_return ok();

@@ -43,7 +43,7 @@ group::Offsets offsets_at(const proto::PositionList& position) {
 Task<Result<void>> remove_state(ClientCore& client, GroupName group, SharedRecord record, Grant grant, std::string key,
                                 bool& had_state) {
     MR_CO_TRY(table::Layout layout, co_await fetch_state_layout(client, *record));
-    StateTable table{client, std::move(layout)};
+    StateTable table{client, std::move(layout), group, *record};
     const std::vector<KeyRange> own{proto::keys_of(grant.range)};
     MR_CO_TRY_VOID(co_await table.settle(*record, own));
     KeyState row{.key = std::move(key)};

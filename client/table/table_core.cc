@@ -66,6 +66,12 @@ Task<Result<wire::Message>> TableCore::send(Call call) {
         return call.make(id);
     };
     for (;;) {
+        if (const std::uint64_t broken = client_.pool.broken();
+            check_ && call.update_bytes > 0 && checked_at_ != broken) {
+            const Result<void> checked = co_await check_();
+            if (!checked) co_return updates_sent > 0 ? Error{checked.error()}.with_unknown_fate() : checked.error();
+            checked_at_ = broken;
+        }
         if (!window_.try_take(call.update_bytes)) co_await window_.take(call.update_bytes);
         retry.trying();
         auto reply =
@@ -76,6 +82,7 @@ Task<Result<wire::Message>> TableCore::send(Call call) {
             co_return unknown_outcome("its reply was lost, and the store has forgotten the request");
         if (reply && wire::type_of(*reply) == call.success) co_return reply;
         if (reply) co_return refusal(*reply, updates_sent > 1);
+        checked_at_.reset();
         // The store has refused this attempt, so only earlier ones may have taken effect.
         if (reply.error().is(ErrorCode::kNoSpace) && !is_worth_retry(reply.error())) --updates_sent;
         const auto pause = retry.failed(reply.error(), subject());

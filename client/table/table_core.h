@@ -32,6 +32,8 @@ public:
     ClientCore& client() const { return client_; }
     const TableOptions& options() const { return options_; }
     std::string subject() const { return "table " + layout_.name.to_string(); }
+    // The server may have been restored whenever a connection has broken. No update is then sent before `check` passes.
+    void guard_updates(std::function<Task<Result<void>>()> check) { check_ = std::move(check); }
 
     // The errors are those that millrace/table.h lists.
     Task<Result<std::optional<TableEntry>>> get(Batch key);
@@ -73,6 +75,8 @@ private:
     const Layout layout_;
     const StreamName stream_;
     const TableOptions options_;
+    std::function<Task<Result<void>>()> check_;
+    std::optional<std::uint64_t> checked_at_;  // the pool's count of broken connections
 };
 
 }  // namespace millrace::client::table

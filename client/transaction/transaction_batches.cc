@@ -37,10 +37,10 @@ Task<Result<TransactionBatches::Begun>> TransactionBatches::begin() {
     co_return Begun{created.id, std::make_shared<const std::vector<SegmentRange>>(std::move(created.parents))};
 }
 
-Task<Result<void>> TransactionBatches::commit(TransactionId id) {
+Task<Result<void>> TransactionBatches::commit(TransactionId id, std::int64_t size) {
     Fate earlier = Fate::kNotApplied;
     if (is_offered_) {
-        const Result<Verdict> verdict = co_await commits_.add(id);
+        const Result<Verdict> verdict = co_await commits_.add(Commit{id, size});
         if (verdict && verdict->accepted) co_return ok();
         if (verdict)
             co_return Error{ErrorCode::kFailedPrecondition, "the controller refused the commit", verdict->earlier};
@@ -81,11 +81,12 @@ Task<Result<std::vector<TransactionBatches::Begun>>> TransactionBatches::begin_a
     co_return begun;
 }
 
-Task<Result<std::vector<TransactionBatches::Verdict>>> TransactionBatches::commit_all(std::vector<TransactionId> ids) {
+Task<Result<std::vector<TransactionBatches::Verdict>>> TransactionBatches::commit_all(std::vector<Commit> commits) {
     records::CommitTransactionsRequest request;
     request.set_scope(stream_.scope);
     request.set_stream(stream_.stream);
-    for (const TransactionId id : ids) {
+    for (const auto& [id, size] : commits) {
+        request.add_sizes(size);
         request.add_high(static_cast<std::uint64_t>(id.high));
         request.add_low(static_cast<std::uint64_t>(id.low));
     }

@@ -25,9 +25,10 @@ public:
     // Makes one attempt. If its reply is lost, an empty transaction remains on the server until it expires.
     Task<Result<Begun>> begin();
     // Like TransactionCalls::commit() without a time.
-    Task<Result<void>> commit(TransactionId id);
+    Task<Result<void>> commit(TransactionId id, std::int64_t size);
 
 private:
+    using Commit = std::pair<TransactionId, std::int64_t>;
     struct Verdict {
         bool accepted = false;
         Fate earlier = Fate::kNotApplied;  // of the attempts before the one that was answered
@@ -35,7 +36,7 @@ private:
 
     CallTimeouts once() const;
     Task<Result<std::vector<Begun>>> begin_all(std::size_t count);
-    Task<Result<std::vector<Verdict>>> commit_all(std::vector<TransactionId> ids);
+    Task<Result<std::vector<Verdict>>> commit_all(std::vector<Commit> commits);
     // Whether the error says that the server lacks the calls.
     bool notes_absence(const Error& error);
 
@@ -44,7 +45,7 @@ private:
     const StreamName stream_;
     const std::chrono::milliseconds lease_;
     Batcher<std::monostate, Begun> begins_;
-    Batcher<TransactionId, Verdict> commits_;
+    Batcher<Commit, Verdict> commits_;
     Begun last_;
     bool is_offered_ = true;  // Pravega lacks the calls
 };

@@ -55,10 +55,12 @@ Task<Result<std::vector<SegmentRange>>> TransactionCalls::parents(TransactionId 
     return controller_.epoch_segments(stream_, StreamEpoch{static_cast<std::int32_t>(id.high >> 32)});
 }
 
-Task<Result<void>> TransactionCalls::commit(TransactionId id, std::string writer, std::optional<std::int64_t> time) {
+Task<Result<void>> TransactionCalls::commit(TransactionId id, std::string writer, std::optional<std::int64_t> time,
+                                            std::int64_t size) {
     auto request = transaction_request<pb::TxnRequest>(stream_, id);
     if (time) request.set_writerid(std::move(writer));
     request.set_timestamp(time.value_or(INT64_MIN));
+    if (size >= 0) request.set_size(size);
     return decide_transaction(controller_, proto::kCommitTransactionMethod, request);
 }
 

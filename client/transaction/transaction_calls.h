@@ -26,7 +26,9 @@ public:
     Task<Result<std::vector<SegmentRange>>> parents(TransactionId id);
 
     // A refusal is kFailedPrecondition; status() gives the reason. An error's fate covers all attempts.
-    Task<Result<void>> commit(TransactionId id, std::string writer, std::optional<std::int64_t> time);
+    // For `size`, see TransactionCore::size().
+    Task<Result<void>> commit(TransactionId id, std::string writer, std::optional<std::int64_t> time,
+                              std::int64_t size = -1);
     Task<Result<void>> abort(TransactionId id);
 
     // Retries only briefly. Returns kOpen, kCommitting or kAborting, or kNotFound like status().

@@ -82,6 +82,7 @@ Task<Result<std::shared_ptr<TransactionCore>>> TransactionalWriterCore::resume(T
     }
     MR_CO_TRY(auto transaction, co_await start(id, parents));
     transaction->commit_fate_ = Fate::kUnknown;
+    transaction->is_resumed_ = true;
     if (status != TransactionStatus::kOpen) transaction->events_->staging().refuse(transaction->refusal(status));
     co_return transaction;
 }
@@ -151,9 +152,9 @@ Task<Result<void>> TransactionCore::commit(std::optional<std::int64_t> time) {
     Result<void> outcome = co_await complete();
     if (outcome) {
         if (time)
-            outcome = co_await writer_->calls_.commit(id_, writer_->options_.writer_name, time);
+            outcome = co_await writer_->calls_.commit(id_, writer_->options_.writer_name, time, size());
         else
-            outcome = co_await writer_->batches_.commit(id_);
+            outcome = co_await writer_->batches_.commit(id_, size());
         if (!outcome && outcome.error().fate() == Fate::kUnknown) commit_fate_ = Fate::kUnknown;
     }
     if (!outcome) MR_CO_TRY_VOID(co_await resolve_commit(std::move(outcome).error()));

@@ -55,6 +55,10 @@ public:
     // The first steps of a commit: end_writes() refuses further events, and complete() then waits for the others.
     void end_writes();
     Task<Result<void>> complete();
+    // Lets a restored server tell whether it has all events. -1 if another object may have written some.
+    std::int64_t size() const {
+        return is_resumed_ ? -1 : static_cast<std::int64_t>(events_->staging().totals().event_bytes);
+    }
 
     Task<Result<void>> flush() { return events_->flush(events_->staging().begin_flush()); }
     Task<Result<void>> commit(std::optional<std::int64_t> time = std::nullopt);
@@ -82,6 +86,7 @@ private:
     // The combined fate of all commit attempts, including those of an earlier process.
     Fate commit_fate_ = Fate::kNotApplied;
     bool closed_ = false;
+    bool is_resumed_ = false;
     Signal closing_;
 };
 

@@ -165,6 +165,7 @@ Result<Staging::Written> Staging::write(std::optional<double> position, std::str
         add(position ? *position : random_.unit(), key, record_head, payload, std::move(acknowledged), generation_);
     Slot& slot = *entry.slot;
     ++*current_;
+    event_bytes_ += Block::kEventHeaderBytes + payload.size();
 
     Written written{entry.segment, false};
     if (slot.staged_bytes >= slot.wake_at && !slot.woken) {
@@ -218,7 +219,7 @@ std::optional<Error> Staging::failure() {
 
 Staging::Totals Staging::totals() {
     const MutexLock lock{mutex_};
-    return {acknowledged_events_, outstanding_bytes_, failed_events_, table_.size()};
+    return {acknowledged_events_, outstanding_bytes_, failed_events_, table_.size(), event_bytes_};
 }
 
 std::vector<SegmentId> Staging::take_woken() {

@@ -69,6 +69,7 @@ public:
         std::uint64_t outstanding_bytes = 0;
         std::uint64_t failed_events = 0;
         std::uint64_t segments = 0;
+        std::uint64_t event_bytes = 0;  // the values of all events, plus 8 for each
     };
     Totals totals();
 
@@ -170,6 +171,7 @@ private:
     std::uint64_t outstanding_bytes_ MR_GUARDED_BY(mutex_) = 0;
     std::uint64_t acknowledged_events_ MR_GUARDED_BY(mutex_) = 0;
     std::uint64_t failed_events_ MR_GUARDED_BY(mutex_) = 0;
+    std::uint64_t event_bytes_ MR_GUARDED_BY(mutex_) = 0;
     // The number of unsettled events in each generation. A flush starts a new generation.
     std::map<std::uint64_t, std::uint64_t> unsettled_ MR_GUARDED_BY(mutex_);
     std::uint64_t generation_ MR_GUARDED_BY(mutex_) = 1;

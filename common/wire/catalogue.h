@@ -89,7 +89,9 @@ enum class Sender : std::uint8_t {
     X(KeepAlive, 100, kBoth)                \
     X(SegmentInfos, 240, kServer)           \
     X(ChangeTable, 230, kClient)            \
-    X(TableChanged, 231, kServer)
+    X(TableChanged, 231, kServer)           \
+    X(MomentStep, 232, kClient)             \
+    X(MomentStepTaken, 233, kServer)
 
 enum class FrameType : std::int32_t {
     kEvent = 0,  // only inside an AppendBlock, and in segments

@@ -145,6 +145,12 @@ Result<Allowance> Caller::check(const proto::ControllerMethod& row, const Subjec
             if (row.name == "createScope" && runs_registry(subject.scope)) return Allowance{};
             MR_TRY_VOID(need(row.permission, Object::root()));
             if (row.rule == Rule::kWholeScope) MR_TRY_VOID(need(row.permission, Object::of_scope(subject.scope)));
+            // A moment has the newest events of all scopes.
+            if (row.name == "takeMoment" && identity_.user) {
+                MR_TRY_VOID(need(Permission::kRead, {"", "prn::*"}));
+                if (std::ranges::count(identity_.user->rules, Permission::kNone, &auth::Rule::permission) > 0)
+                    return denied("has a rule with NONE, and a backup needs all events");
+            }
             return Allowance{};
         case Resource::kScope:
             if (row.rule == Rule::kCreatesStream || row.name == "createTopic") return check_new_stream(subject);

@@ -58,6 +58,7 @@ const std::multimap<std::string_view, std::string> kSamples = [] {
         {"changeCopy", scope + "stream: " + name + "change: <SEAL|FINISH|NOTE> id: <COPY|COPY|1>"},
         {"change", "version: 1 kind: <1|2|7> node: 2"},
         {"resumeRetention", ""},
+        {"resumeBookmarks", ""},
         {"changeUsers", "users {action: <PUT|PUT|REMOVE> line: '<bob|admin>::<|prn::/,READ|x>'}"},
     };
 }();

@@ -9,16 +9,13 @@
 
 #include "common/metadata/settled_store.h"
 #include "common/model/segment_name.h"
+#include "controller/store/tree.h"
 
 namespace millrace::controller::backup {
 
-struct TreeNode {
-    std::string value;
-    bool rewritten = false;        // its version is above 0, which marks a scope that is being deleted
-    metadata::ChangeId created{};  // in the store that it was read from
-};
-// By path, so a parent comes before its children.
-using Tree = std::map<std::string, TreeNode>;
+using store::read_tree;
+using store::Tree;
+using store::TreeNode;
 
 // The meaning of a path below /controller/scopes.
 struct Listed {
@@ -27,10 +24,6 @@ struct Listed {
     StreamName name;  // of a scope: only the first part
 };
 Listed classify(const std::string& path);
-
-// Adds `root`, if it exists, and everything below it. If the store changes meanwhile, the nodes are of different
-// moments.
-Task<Result<void>> read_tree(metadata::SettledStore& store, std::string root, Tree& into);
 
 // Each transaction of these two includes `guard`, so that they stop when the guarded node changes.
 

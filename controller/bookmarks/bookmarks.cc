@@ -87,6 +87,8 @@ Error no_bookmark(const BookmarkKey& key) { return {ErrorCode::kNotFound, "no bo
 
 Task<Result<records::BookmarkReply>> Bookmarks::open(Request request) {
     MR_CO_TRY(const BookmarkKey key, check_request(request));
+    // Tools open a bookmark for others, in order to mend it.
+    if (!request.for_others()) MR_CO_TRY_VOID(co_await store_.check_no_doubt());
     MR_CO_TRY(std::optional<StoredBookmark> bookmark, co_await store_.load(key));
     if (!bookmark && request.unmarks() != 0) co_return no_bookmark(key);
     if (const Result<void> allowed = bookmark ? check_mark(*bookmark, request) : ok(); !allowed) {
@@ -134,6 +136,11 @@ Task<Result<records::BookmarkReply>> Bookmarks::open(Request request) {
     co_return reply;
 }
 
+Task<Result<records::NoFields>> Bookmarks::resume(records::ChangeFields request) {
+    if (!request.dry_run()) MR_CO_TRY_VOID(co_await store_.end_doubt());
+    co_return records::NoFields{};
+}
+
 Task<Result<StoredBookmark>> Bookmarks::fence(StoredBookmark bookmark, std::uint64_t request) {
     // A delayed repeat of an open must not fence the program that made it.
     if ((request == 0 || bookmark.record.opened_by() != request) && !MR_MUTANT("bookmarks.open_without_fence")) {
@@ -167,8 +174,8 @@ Task<Result<records::BookmarkReply>> Bookmarks::commit(Request request) {
         if (!is_same || bookmark->record.current().number() != version.number()) {
             MR_CO_TRY_VOID(co_await store_.confirm(key, bookmark));
             co_return co_await refuse(std::move(request), Reply::FENCED,
-                                      is_same ? "another instance has opened it, or a transaction of this commit was "
-                                                "aborted"
+                                      is_same ? "another instance has opened it, a transaction of this commit was "
+                                                "aborted, or the server was restored"
                                               : "it was deleted, or the server was recovered",
                                       !is_same || bookmark->record.decided() > version.number());
         }
@@ -192,11 +199,11 @@ Task<Result<records::BookmarkReply>> Bookmarks::commit(Request request) {
         *record.mutable_transactions() = request.transactions();
         MR_CO_TRY_VOID(co_await store_.save(*bookmark));
     }
-    const Result<void> finished = co_await finish(std::move(*bookmark));
-    if (!finished) co_return Error{ErrorCode::kUnavailable, finished.error().detail(), Fate::kUnknown};
     Reply reply;
     reply.mutable_version()->set_nonce(version.nonce());
-    reply.mutable_version()->set_number(version.number() + 1);
+    reply.mutable_version()->set_number(bookmark->number_after(version.number()));
+    const Result<void> finished = co_await finish(std::move(*bookmark));
+    if (!finished) co_return Error{ErrorCode::kUnavailable, finished.error().detail(), Fate::kUnknown};
     co_return reply;
 }
 
@@ -285,6 +292,7 @@ Task<Result<Bookmarks::Listed>> Bookmarks::take_step(Listed listed, Step step, r
         request->set_stream(one.stream());
         request->add_high(one.high());
         request->add_low(one.low());
+        if (step == BindTransactionsRequest::BIND) request->add_sizes(one.has_size() ? one.size() : -1);
     }
     Listed refused;
     const auto ask = [&](BindTransactionsRequest request) -> Task<Result<void>> {
@@ -333,6 +341,7 @@ Task<Result<records::Verdicts>> Bookmarks::step_here(BindTransactionsRequest req
     const std::shared_ptr<transactions::Coordinator> coordinator = transactions_.of(name);
     bool is_taken = true;
     if (request.step() == BindTransactionsRequest::BIND) {
+        MR_CO_TRY_VOID(co_await coordinator->find_whole(ids, {request.sizes().begin(), request.sizes().end()}));
         MR_CO_TRY(is_taken, co_await coordinator->bind(ids, std::move(binding)));
     } else if (request.step() == BindTransactionsRequest::COMMIT) {
         MR_CO_TRY_VOID(co_await coordinator->settle(ids, std::move(binding)));

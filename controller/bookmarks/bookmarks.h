@@ -8,6 +8,7 @@
 
 #include "controller/store/bookmark_store.h"
 #include "controller/transactions/transactions.h"
+#include "proto/records/overview.pb.h"
 #include "proto/records/transaction_calls.pb.h"
 
 namespace millrace::controller::bookmarks {
@@ -41,6 +42,7 @@ private:
     Task<Result<records::Bookmarks>> list(records::BookmarksRequest request);
     Task<Result<Reply>> recover(Request request);
 
+    Task<Result<records::NoFields>> resume(records::ChangeFields request);
     // Returns the bookmark as it is after the fence, with its commit finished.
     Task<Result<store::StoredBookmark>> fence(store::StoredBookmark bookmark, std::uint64_t request);
     Task<Result<Reply>> refuse(Request request, Reply::Outcome outcome, std::string reason, bool may_be_overwritten);

@@ -118,6 +118,7 @@ void Bookmarks::serve(Handlers& handlers) {
     add(proto::kListBookmarksMethod, &Bookmarks::list);
     add(proto::kRecoverBookmarksMethod, &Bookmarks::recover);
     add(proto::kBindTransactionsMethod, &Bookmarks::step_here);
+    proto::serve(handlers, proto::kResumeBookmarksMethod, *this, &Bookmarks::resume);
     const auto extend = [&](std::string_view call, auto method) {
         rpc::Handler& handler = handlers.at(proto::controller_method(call));
         handler = std::bind_front(method, this, std::move(handler));

@@ -18,7 +18,7 @@ constexpr std::chrono::seconds kConnectTimeout{10};
 // A KeepAlive has no request id, so its answer is matched to this id, which no real request uses.
 constexpr wire::RequestId kPingId = 0;
 constexpr transport::ConnectionOptions kLinkOptions{
-    .max_payload_bytes = 1024 * 1024, .receive_buffer_bytes = 32 * 1024, .send_queue_bytes = 1024 * 1024};
+    .max_payload_bytes = 4 * 1024 * 1024, .receive_buffer_bytes = 32 * 1024, .send_queue_bytes = 1024 * 1024};
 
 Error no_longer(const Endpoint& store) {
     return {ErrorCode::kClosed, "calls to the segment store " + store.to_string() + " are closed", Fate::kUnknown};

@@ -17,6 +17,7 @@
 #include "controller/segments/wire_segments.h"
 #include "controller/server/backup_age.h"
 #include "controller/server/cluster_share.h"
+#include "controller/server/moments.h"
 #include "controller/server/node_facts.h"
 #include "controller/server/overview.h"
 #include "controller/service/handlers.h"
@@ -96,7 +97,9 @@ public:
                         engine_,
                         {runtime.clock, store_, *stores_.segments, transactions::note_time_with(service_)},
                         {runtime.clock, rpc, options_.cluster.value_or(ClusterRole{}).view,
-                         options_.cluster.value_or(ClusterRole{}).node}} {}
+                         options_.cluster.value_or(ClusterRole{}).node}},
+          moments_{runtime, rpc, metadata, change_log_, reach_stores(runtime, options_, metadata.session()).segments,
+                   options_} {}
 
     Task<Result<void>> start(rpc::Rpc& rpc) {
         engine_.shedding().set_truncate_marks(std::bind_front(time::truncate_marks, std::ref(store_),
@@ -108,7 +111,8 @@ public:
             service_.set_remove_scope(
                 std::bind_front(&tables::ScopeDeletion::remove_if_empty, &tables_.scope_deletion()));
         }
-        Result<void> opened = co_await store_.open();
+        Result<void> opened = co_await moments_.enlist();
+        if (opened) opened = co_await store_.open();
         if (opened) opened = co_await hold_.read();
         if (opened && !options_.cluster) opened = co_await resume();
         if (!opened) co_return std::move(opened).error().while_doing("starting the controller");
@@ -123,6 +127,8 @@ public:
             return answer_safe_time(runtime_, rpc, other_controllers(), retention_.age_clock(), std::move(request));
         });
         proto::serve(handlers, proto::kResumeRetentionMethod, *this, &Server::resume_retention);
+        proto::serve(handlers, proto::kTakeMomentMethod, moments_, &Moments::take);
+        proto::serve(handlers, proto::kRecordWritesMethod, moments_, &Moments::record);
         proto::serve(handlers, proto::kDescribePartitionsMethod, facts_, &NodeFacts::answer);
         proto::serve(handlers, proto::kTicketMethod, *this, &Server::new_ticket);
         proto::serve(handlers, proto::kHistoryMethod, std::bind_front(stream_history, std::ref(store_)));
@@ -203,6 +209,7 @@ public:
         retention_.stop();
         scaler_.stop();
         stores_.topology->stop();
+        co_await moments_.close();
         if (server_) co_await server_->close(deadline);
         calls_ended_ = true;
         ended_.notify_all();
@@ -358,6 +365,7 @@ private:
     time::Watermarks watermarks_;
     service::Service service_;
     transactions::Transactions transactions_;
+    Moments moments_;
     bookmarks::Bookmarks bookmarks_{runtime_, store_, transactions_};
     tables::TableService tables_{runtime_, change_log_, store_, *stores_.segments, engine_};
     const std::unique_ptr<workers::Workers> workers_ =

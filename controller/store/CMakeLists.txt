@@ -6,5 +6,5 @@ millrace_library(controller_store
     buckets.cc change_log.cc cuts.cc histories.cc history.cc large_streams.cc partitions.cc paths.cc prelude.cc
     reader_groups.cc records.cc removals.cc
     retention_records.cc retired_names.cc stream_store.cc subscribers.cc successor_index.cc tickets.cc topic_limits.cc topics.cc
-    transaction_store.cc workers_store.cc writers.cc
+    transaction_store.cc tree.cc workers_store.cc write_recorder.cc writers.cc
   USES base controller_rules metadata model proto runtime telemetry)

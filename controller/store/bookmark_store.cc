@@ -61,7 +61,7 @@ std::optional<BookmarkKey> bookmark_at(std::string_view path) {
 }
 
 void StoredBookmark::fence() {
-    record.mutable_current()->set_number(record.current().number() + 1);
+    record.mutable_current()->set_number(number_after(record.current().number()));
     record.clear_opened_by();
 }
 
@@ -159,6 +159,21 @@ Task<Result<void>> BookmarkStore::confirm(BookmarkKey key, std::optional<StoredB
     const Result<void> exists = co_await write({metadata::Check{bookmark_path(key)}});
     if (exists) co_return Error{ErrorCode::kVersionMismatch, "bookmark '" + key.to_string() + "' is changing"};
     co_return exists.error().is(ErrorCode::kVersionMismatch) ? ok() : exists;
+}
+
+Task<Result<void>> BookmarkStore::check_no_doubt() {
+    // The node exists before any controller runs, so only its removal can be missed.
+    MR_CO_TRY(auto doubt, co_await nodes_.stat(std::string{kBookmarksInDoubt}));
+    if (doubt) {
+        MR_CO_TRY(doubt, co_await nodes_.stat(std::string{kBookmarksInDoubt}, metadata::Freshness::kLatest));
+    }
+    if (doubt) co_return Error{ErrorCode::kFailedPrecondition, std::string{"bookmarks wait: "} + kDoubtReason};
+    co_return ok();
+}
+
+Task<Result<void>> BookmarkStore::end_doubt() {
+    const Result<void> removed = co_await write({metadata::Remove{std::string{kBookmarksInDoubt}}});
+    co_return removed || removed.error().is(ErrorCode::kVersionMismatch) ? ok() : removed;
 }
 
 // A version never returns, so a record that has passed the binding's version needs no confirmation. If it lists a later

@@ -14,6 +14,11 @@ namespace millrace::controller::store {
 
 // In the key of a reader's bookmark, this follows the group's name. No user's name contains it.
 inline constexpr char kReaderMark = '#';
+// A recovery creates this node, because it cannot make bookmarks fit their programs' output. An operator removes it.
+inline constexpr std::string_view kBookmarksInDoubt = "/controller/doubt";
+inline constexpr const char* kDoubtReason =
+    "a recovery may have left them before or behind their programs' output, or have lost them, so none can be opened. "
+    "Check them, and run 'millrace cluster resume-bookmarks'";
 
 struct BookmarkKey {
     std::string scope;
@@ -45,6 +50,10 @@ struct StoredBookmark {
 
     // Outdates the version that a program holds.
     void fence();
+    // Skips the numbers that programs may have got in a time that a restore has undone.
+    std::uint64_t number_after(std::uint64_t number) const {
+        return number == record.skip_from() ? record.skip_to() : number + 1;
+    }
     // The binding of the transactions of a commit that names version `number`.
     records::BindingRecord binding(std::uint64_t number) const;
 };
@@ -67,6 +76,10 @@ public:
     Task<Result<void>> remove(StoredBookmark bookmark);
     // Succeeds if the result of load() is current.
     Task<Result<void>> confirm(BookmarkKey key, std::optional<StoredBookmark> loaded);
+
+    // kFailedPrecondition while kBookmarksInDoubt exists.
+    Task<Result<void>> check_no_doubt();
+    Task<Result<void>> end_doubt();
 
     // Returns the transactions with this binding that must commit; all others that are still open must abort. Returns
     // nothing if a commit may yet be decided, unless `insists`: the call then makes that impossible.

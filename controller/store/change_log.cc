@@ -41,7 +41,10 @@ Task<Result<metadata::ChangeId>> ChangeLog::do_multi(std::vector<metadata::Opera
         if (!std::holds_alternative<metadata::Check>(operation) && has_followers(path_of(operation)))
             paths.push_back(path_of(operation));
     }
+    recorder_.note(nonce, operations);
     Result<metadata::ChangeId> result = co_await session_.multi(std::move(operations), nonce, purpose);
+    if (result || result.error().fate() != Fate::kUnknown)
+        recorder_.settle(nonce, result ? *result : metadata::ChangeId{});
     if (result) {
         note(nonce);
     } else if (result.error().fate() != Fate::kUnknown) {
@@ -56,6 +59,7 @@ Task<Result<metadata::ChangeId>> ChangeLog::do_multi(std::vector<metadata::Opera
 Task<Result<std::optional<metadata::ChangeId>>> ChangeLog::fate_of(metadata::Nonce nonce) {
     Result<std::optional<metadata::ChangeId>> fate = co_await session_.fate_of(nonce);
     if (fate) note(nonce);
+    if (fate) recorder_.settle(nonce, fate->value_or(metadata::ChangeId{}));
     co_return fate;
 }
 

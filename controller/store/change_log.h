@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "common/metadata/metadata_store.h"
+#include "controller/store/write_recorder.h"
 #include "proto/records/cluster.pb.h"
 
 namespace millrace::controller::store {
@@ -28,6 +29,7 @@ public:
 
     // `seen` is an earlier result, or empty. The result includes every write that has taken effect since then.
     records::MetadataChanges since(const records::MetadataChanges& seen) const;
+    WriteRecorder& recorder() { return recorder_; }
 
     metadata::Nonce new_nonce() override { return session_.new_nonce(); }
     Task<Result<std::optional<metadata::ChangeId>>> fate_of(metadata::Nonce nonce) override;
@@ -61,6 +63,7 @@ private:
     std::uint64_t sequence_ = 0;
     std::uint64_t forgotten_ = 0;  // the log lacks the paths up to this sequence number
     std::size_t bytes_ = 0;
+    WriteRecorder recorder_;
 };
 
 // Empty: anything may have changed.

@@ -47,12 +47,13 @@ records::Histories histories_of(const records::StreamRecord& record) {
     return histories;
 }
 
-void end_history(records::StreamRecord& record, const HistoryEnd& end, std::uint64_t random) {
+void end_history(records::StreamRecord& record, const HistoryEnd& end, std::uint64_t random, bool is_one_moment) {
     records::Histories histories = histories_of(record);
     if (histories.current() == 0) return;
     if (!end.empty()) {
         records::EndedHistory& last = *histories.add_ended();
         last.set_id(histories.current());
+        last.set_one_moment(is_one_moment);
         set_history_end(last, end);
     }
     histories.set_current(history_id(random));

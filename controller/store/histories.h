@@ -28,7 +28,8 @@ inline bool follows_source(const records::StreamRecord& record) { return record.
 records::Histories histories_of(const records::StreamRecord& record);
 
 // Ends the current history, and begins one whose id comes from `random`.
-void end_history(records::StreamRecord& record, const HistoryEnd& end, std::uint64_t random);
+void end_history(records::StreamRecord& record, const HistoryEnd& end, std::uint64_t random,
+                 bool is_one_moment = false);
 
 // Lets a copy take the positions of its source. Returns false if it knows the source's current history already.
 // kInvalidArgument: `source` is not a Histories.

@@ -121,8 +121,20 @@ void Book::commit(Id id, const std::string& writer, std::int64_t time) {
     const std::optional<int> index = open_index(id);
     if (!index || (!MR_MUTANT("bookmarks.commit_blindly") && contest(*index))) return;
     if (is_closing() || !may_roll_for(id, record_.committing_size())) return abort(id);
-    if (record_.open(*index).number() < first_after_restore()) return abort(id);
+    if (is_doubted(id)) return abort(id);
     begin_commit(*index, writer, time);
+}
+
+bool Book::is_doubted(Id id) const {
+    const std::optional<int> index =
+        id.number(record_.stream()) < first_after_restore() ? open_index(id) : std::nullopt;
+    return index && !record_.open(*index).is_whole();
+}
+
+void Book::note_whole(Id id) {
+    if (!is_doubted(id)) return;
+    record_.mutable_open(*open_index(id))->set_is_whole(true);
+    state_.changed = true;
 }
 
 // Whether the stream has the epochs for a roll that the commit may need, after those of `others`.
@@ -168,7 +180,7 @@ Result<bool> Book::bind(const std::vector<Id>& ids, const Binding& binding) {
         if (!index || !may_roll_for(id, record_.committing_size() + record_.open_size())) return false;
         const TransactionRecord& one = record_.open(*index);
         // A client flushes before it binds, so a bound transaction is whole in a backup.
-        if (!one.has_binding() && one.number() < first_after_restore()) return false;
+        if (!one.has_binding() && is_doubted(id)) return false;
         if (!one.has_binding()) unbound.push_back(*index);
         if (one.has_binding() && one.binding().SerializeAsString() != bytes) return false;
     }

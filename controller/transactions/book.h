@@ -54,6 +54,9 @@ public:
     void commit(Id id, const std::string& writer, std::int64_t time);
     void abort(Id id);
     void expire(Id id);
+    // A transaction from before a restore may lack some of its events. It can commit only after note_whole().
+    bool is_doubted(Id id) const;
+    void note_whole(Id id);
 
     // Binds all of the transactions, or returns false. A repeat succeeds. From then on commit(), abort(), expire() and
     // a seal only contest them, and settle() ends them. Errors: kUnavailable if the record has no room now.
@@ -87,7 +90,6 @@ private:
     void abort_open();
     bool may_roll_for(Id id, int others) const;
     void begin_aborts(List& list, int first, int count);
-    // An open transaction with a lower number comes from a backup, which may lack some of its events.
     std::uint64_t first_after_restore() const;
     bool is_rolling() const;
     bool is_closing() const;

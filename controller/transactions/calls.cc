@@ -117,6 +117,7 @@ struct Call {
         std::vector<Id> ids;
         for (int i = 0; i < request.high_size(); ++i) ids.push_back({request.high(i), request.low(i)});
         if (ids.empty() || ids.size() > kBatchedTransactionsMax) co_return bad_count("commit", ids.size());
+        MR_CO_TRY_VOID(co_await coordinator->find_whole(ids, {request.sizes().begin(), request.sizes().end()}));
         MR_CO_TRY(const std::vector<State> states, co_await coordinator->commit(std::move(ids)));
         records::Verdicts reply;
         for (const State state : states) reply.add_accepted(commits(state));
@@ -173,6 +174,7 @@ struct Call {
                                                              " bytes; at most " + std::to_string(kWriterIdBytesMax)};
         }
         const Id id = from_message(request.txnid());
+        if (request.has_size()) MR_CO_TRY_VOID(co_await coordinator->find_whole({id}, {request.size()}));
         const Coordinator::Change change = [&](Book& book) {
             book.commit(id, request.writerid(), request.timestamp());
         };

@@ -70,6 +70,31 @@ Task<Result<State>> Coordinator::state_after(Id id, Change change) {
     co_return found.state;
 }
 
+Task<Result<void>> Coordinator::find_whole(std::vector<Id> ids, std::vector<std::int64_t> sizes) {
+    std::map<Id, std::int64_t> doubted;
+    store::SharedStream stream;
+    const Change look = [&](Book& book) {
+        stream = book.state().stream;
+        for (std::size_t i = 0; i < std::min(ids.size(), sizes.size()); ++i) {
+            if (sizes[i] >= 0 && book.is_doubted(ids[i])) doubted[ids[i]] = sizes[i];
+        }
+    };
+    if (state_) {
+        Book book{*state_};
+        look(book);
+    } else if (!sizes.empty()) {
+        const Result<void> read = co_await apply(look, Purpose::kMakesRoom, Basis::kRecentRecord);
+        if (!read) co_return read.error().is(ErrorCode::kNotFound) ? ok() : read;
+    }
+    for (const auto& [id, size] : doubted) {
+        const Result<std::int64_t> stored = co_await segments_.size_of(name_, stream, id);
+        if (!stored) co_return Error{ErrorCode::kUnavailable, stored.error().detail()};
+        const Change note = [id](Book& book) { book.note_whole(id); };
+        if (*stored == size) MR_CO_TRY_VOID(co_await apply(note));
+    }
+    co_return ok();
+}
+
 Task<Result<std::vector<State>>> Coordinator::commit(std::vector<Id> ids) {
     last_request_ = clock_.now();
     std::vector<State> states(ids.size());

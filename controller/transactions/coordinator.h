@@ -61,6 +61,8 @@ public:
     // Applies the change, and returns the transaction's state after it. If the change tries to end a bound transaction,
     // its bookmark decides.
     Task<Result<State>> state_after(Id id, Change change);
+    // Lets the transactions from before a restore commit whose segments have the sizes that their clients name.
+    Task<Result<void>> find_whole(std::vector<Id> ids, std::vector<std::int64_t> sizes);
     // Commits each transaction by itself, in one write. Returns their states afterwards.
     Task<Result<std::vector<State>>> commit(std::vector<Id> ids);
 

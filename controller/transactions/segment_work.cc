@@ -37,6 +37,18 @@ Task<Result<SharedParents>> SegmentWork::parents(StreamName name, store::SharedS
     co_return epochs_.emplace(key, made).first->second;
 }
 
+Task<Result<std::int64_t>> SegmentWork::size_of(StreamName name, store::SharedStream stream, Id id) {
+    MR_CO_TRY(const SharedParents all, co_await parents(name, std::move(stream), id.epoch()));
+    std::int64_t size = 0;
+    const auto add = [&](stream::Segment parent) -> Task<Result<void>> {
+        const Result<std::int64_t> length = co_await segments_.length(segment_of(name, parent.id, id), deadline());
+        if (length) size += *length;
+        co_return length || length.error().is(ErrorCode::kNotFound) ? ok() : length.error();
+    };
+    MR_CO_TRY_VOID(co_await for_each_at_once(all->segments, add));
+    co_return size;
+}
+
 Task<Result<void>> SegmentWork::merge(Batch batch) {
     const records::EpochRecord& current = batch.stream->record.current();
     MR_CO_TRY(const SharedParents targets, co_await parents(batch.name, batch.stream, current.epoch()));

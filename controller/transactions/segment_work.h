@@ -52,6 +52,8 @@ public:
     // REQUIRES: the batch is a prefix of the commits admitted to the stream's current epoch.
     Task<Result<void>> merge(Batch batch);
     Task<Result<void>> remove(Batch batch);
+    // The sum of the lengths of the transaction's segments.
+    Task<Result<std::int64_t>> size_of(StreamName name, store::SharedStream stream, Id id);
 
 private:
     Task<Result<void>> note_times(Batch batch, Position position);

@@ -122,6 +122,10 @@ MR_OWN_CALL(kRatesMethod, getRates, RatesRequest, Rates, kNone, kLogin, kListsRe
 MR_OWN_CALL(kReportLoadMethod, reportLoad, LoadReport, LoadReply, kNone, kNode, kAlways, kReads, kNo)
 MR_OWN_CALL(kShareUsageMethod, shareUsage, OwnFormat, OwnFormat, kNone, kNode, kAlways, kReads, kNo)
 MR_OWN_CALL(kResumeRetentionMethod, resumeRetention, ChangeFields, NoFields, kReadUpdate, kRoot, kAlways, kTicket, kYes)
+// Identity: the hold, which only a recovery of the stopped server begins.
+MR_OWN_CALL(kResumeBookmarksMethod, resumeBookmarks, ChangeFields, NoFields, kReadUpdate, kRoot, kAlways, kOwn, kYes)
+MR_OWN_CALL(kTakeMomentMethod, takeMoment, MomentRequest, MomentReply, kReadUpdate, kRoot, kAlways, kReads, kNo)
+MR_OWN_CALL(kRecordWritesMethod, recordWrites, RecordRequest, RecordedWrites, kNone, kNode, kAlways, kReads, kNo)
 MR_OWN_CALL(kAgeClockMethod, getAgeClock, SafeTime, AgeClockRecord, kNone, kNode, kAlways, kReads, kNo)
 MR_OWN_CALL(kDescribePartitionsMethod, describePartitions, PartitionsRequest, PartitionsReply, kNone, kNode, kAlways,
             kReads, kNo)

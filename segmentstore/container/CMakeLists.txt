@@ -2,8 +2,8 @@
 #
 # container: one container's segments, operation order, commit, reads, replay, on one durable log.
 millrace_library(container
-  SOURCES acceptance.cc borders.cc container.cc container_merges.cc digest_loader.cc extent_loader.cc load_meter.cc
-    log_writer.cc ownership.cc read_ahead.cc read_ahead_plan.cc
+  SOURCES acceptance.cc borders.cc container.cc container_merges.cc container_moments.cc digest_loader.cc
+    extent_loader.cc load_meter.cc log_writer.cc ownership.cc read_ahead.cc read_ahead_plan.cc
     reader.cc recall.cc replay.cc settlement.cc topic_admission.cc topic_batches.cc
     topic_fronts.cc topic_transactions.cc
   USES state tiering storage log telemetry model runtime base)

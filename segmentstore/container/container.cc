@@ -579,6 +579,7 @@ void Container::give_up_replies() {
 void Container::on_failed(Error error) {
     // Both the log writer and the ownership check may report the failure.
     if (std::exchange(failed_, true)) return;
+    if (writer_) writer_->resume_reports();
     stopped_ = true;
     update_troubled();
     end();

@@ -69,6 +69,15 @@ struct ContainerOptions {
     bool is_restored = false;
 };
 
+// A container's log at the moment of a backup.
+struct MomentCut {
+    OwnerEpoch epoch{};
+    Lsn lsn{};
+    log::Index first{};
+    log::Index end{};
+    Bytes data{};  // the anchor, or entries that were read
+};
+
 class Container final : private tiering::TieredContainer, private TopicHost {
 public:
     // A disk that is full for less than this counts as a transient error, such as a delay in creating a file. The log
@@ -79,6 +88,7 @@ public:
     static constexpr std::chrono::seconds kFullGiveUp{5};
     static constexpr std::chrono::seconds kProofEvery = Reader::kProofEvery;
     static constexpr std::chrono::seconds kReadRetryMax = Reader::kMaxWait;
+    static constexpr std::chrono::milliseconds kHoldMax{500};
 
     struct Counts {
         std::uint64_t appended_events = 0;  // committed by this process
@@ -256,6 +266,17 @@ public:
     std::string tiering_trouble() const { return mover_.trouble(uncommitted_since()); }
     TieringStep tiering_step() const { return mover_.step(); }
 
+    // The steps of a moment (docs/formats/backup.md#the-moment), in their order. Defined in container_moments.cc.
+    // Fails while a snapshot is under way. No further one begins.
+    Result<MomentCut> prepare_moment(std::uint64_t moment);
+    // Shows no further commit for up to kHoldMax.
+    Result<MomentCut> hold_commits(std::uint64_t moment);
+    // Returns the last operation that was shown before the call, with a proof of ownership.
+    Task<Result<MomentCut>> release_commits(std::uint64_t moment);
+    // Returns about a megabyte of the entries, each behind its size.
+    Task<Result<MomentCut>> read_tail(std::uint64_t moment, log::Index first, log::Index end);
+    void end_moment(std::uint64_t moment);
+
     ContainerId id() const { return options_.id; }
     OwnerEpoch epoch() const { return log_.epoch(); }
     Counts counts() const;
@@ -341,6 +362,7 @@ private:
     Fifo<PendingOperation> pending_;  // admitted and not committed
     std::size_t uncommitted_bytes_ = 0;
     std::uint64_t last_owner_ = 0;
+    std::uint64_t held_for_ = 0;  // the moment of the last hold
     std::int64_t wall_ms_ = 0;
     MonotonicTime wall_read_at_;
     // Scratch buffers that admit() reuses.

@@ -2,6 +2,7 @@
 #include "segmentstore/container/log_writer.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "common/base/crc32c.h"
 #include "common/base/crc32c_pieces.h"
@@ -22,6 +23,7 @@ void LogWriter::start() {
 }
 
 Task<void> LogWriter::close() {
+    resume_reports();
     stop_holding();
     while (!entries_.empty() && !failed_ && !full_) {
         wake();
@@ -261,20 +263,38 @@ void LogWriter::completed(Entry& entry, Result<log::Index> result) {
                      "the log put an entry at " + to_string(result.value()) + " instead of " + to_string(entry.index)});
     }
     entry.state = State::kDone;
-    const Lsn before = last_committed_;
-    std::optional<LogPosition> boundary;
     while (!entries_.empty() && entries_.front().state == State::kDone) {
         const Entry& done = entries_.front();
         last_committed_ = std::max(last_committed_, done.last_lsn);
-        if (!done.cut) boundary = LogPosition{next(done.index), last_committed_};
+        if (!done.cut) boundary_ = LogPosition{next(done.index), last_committed_};
         entries_.pop_front();
     }
     if (full_) {
         full_ = false;
         events_.full(false);
     }
-    if (last_committed_ != before) events_.committed(last_committed_, boundary);
+    if (!defers_reports()) report();
     progress_.notify_all();
+}
+
+void LogWriter::report() {
+    const std::optional<LogPosition> boundary = std::exchange(boundary_, std::nullopt);
+    if (std::exchange(last_reported_, last_committed_) != last_committed_) events_.committed(last_committed_, boundary);
+}
+
+log::Index LogWriter::defer_reports(std::chrono::nanoseconds at_most) {
+    MR_CHECK(!defers_reports());
+    report_timer_ = clock_.schedule(clock_.now() + at_most, executor_, [this] {
+        report_timer_.reset();
+        report();
+    });
+    return entries_.empty() ? next_index_ : entries_.front().index;
+}
+
+void LogWriter::resume_reports() {
+    if (!report_timer_) return;
+    clock_.cancel(*std::exchange(report_timer_, std::nullopt));
+    report();
 }
 
 void LogWriter::enter_full() {
@@ -292,6 +312,7 @@ void LogWriter::enter_full() {
 }
 
 void LogWriter::fail(Error error) {
+    resume_reports();
     failed_ = true;
     work_.notify_all();
     progress_.notify_all();

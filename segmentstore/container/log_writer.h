@@ -74,6 +74,12 @@ public:
     // Lets the operation that was just added wait for another one, for up to kHoldBack, so that both share a sync.
     void hold_back();
 
+    // Reports no commits until resume_reports(), or for `at_most`. The log goes on taking entries. Returns the first
+    // entry that is not committed. REQUIRES: !defers_reports().
+    log::Index defer_reports(std::chrono::nanoseconds at_most);
+    void resume_reports();
+    bool defers_reports() const { return report_timer_.has_value(); }
+
     bool full() const { return full_; }
     bool stopped() const { return failed_; }
 
@@ -113,6 +119,7 @@ private:
     void stop_holding();
     Task<void> send_loop();
     void completed(Entry& entry, Result<log::Index> result);
+    void report();
     void enter_full();
     void fail(Error error);
 
@@ -124,6 +131,9 @@ private:
     std::deque<Entry> entries_;  // not committed; only the last may be open
     log::Index next_index_;
     Lsn last_committed_;
+    Lsn last_reported_;
+    std::optional<LogPosition> boundary_;  // not reported yet
+    std::optional<Clock::TimerId> report_timer_;
     bool first_of_epoch_ = true;
     std::size_t cut_entries_ = 0;  // consecutive entries that ended inside an operation
     bool joining_ = false;         // the last operation was a joined append

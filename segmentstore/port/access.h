@@ -70,6 +70,7 @@ constexpr Access access_of(wire::FrameType type) {
         case kUpdateTableEntries:
         case kRemoveTableKeys:
         case kChangeTable:
+        case kMomentStep:  // and the handler refuses users
             return kChanges;
 
         case kMergeSegments:

@@ -51,6 +51,26 @@ std::string_view segment_concerned(const wire::Message& message) {
         message);
 }
 
+Task<Result<container::MomentCut>> step_of_moment(container::Container& container, const wire::MomentStep& message) {
+    const auto moment = static_cast<std::uint64_t>(message.moment);
+    const auto entry = [](std::int64_t number) { return log::Index{static_cast<std::uint64_t>(number)}; };
+    switch (message.step) {
+        case wire::MomentStep::kPrepare:
+            co_return container.prepare_moment(moment);
+        case wire::MomentStep::kHold:
+            co_return container.hold_commits(moment);
+        case wire::MomentStep::kRelease:
+            co_return co_await container.release_commits(moment);
+        case wire::MomentStep::kReadTail:
+            co_return co_await container.read_tail(moment, entry(message.first), entry(message.end));
+        case wire::MomentStep::kEnd:
+            container.end_moment(moment);
+            co_return container::MomentCut{};
+        default:
+            co_return Error{ErrorCode::kInvalidArgument, "a moment has no step " + std::to_string(message.step)};
+    }
+}
+
 }  // namespace
 
 Handler::~Handler() { MR_CHECK(gate_.inside() == 0); }
@@ -203,6 +223,8 @@ void Handler::serve(M& message, const Request& request, const char* refusal) {
         segments_.on(std::move(message), permit);
     else if constexpr (std::is_same_v<M, wire::GetSegmentAttribute>)
         get_attribute(std::move(message), permit);
+    else if constexpr (std::is_same_v<M, wire::MomentStep>)
+        take_step(std::move(message), permit);
     else if constexpr (std::is_same_v<M, wire::MergeSegmentsBatch>)
         merges_.on(std::move(message), permit);
     else if constexpr (requires { merges_.on(std::move(message)); })
@@ -232,6 +254,21 @@ void Handler::get_attribute(wire::GetSegmentAttribute message, const Permit& per
         const std::string why = created ? std::string{kStoppedMessage} : created.error().detail();
         const Asked asked{message.request_id, message.segment};
         late_.add([this, refusal = wrong_host(asked, why)] { replies_.send(refusal); });
+    });
+}
+
+void Handler::take_step(wire::MomentStep message, const Permit& permit) {
+    if (permit.is_users)
+        return replies_.send(error_message(message.request_id, "", "only nodes take moments", kIllegalArgument));
+    const ContainerHandle container = shared_.container_for(message.segment);
+    gate_.spawn(shared_.runtime.executor, [this, container, message = std::move(message)]() -> Task<void> {
+        const Result<container::MomentCut> cut = co_await step_of_moment(*container, message);
+        if (replies_.stopped()) co_return;
+        if (!cut)
+            co_return replies_.send(error_message(message.request_id, "", cut.error().detail(), kUnspecifiedError));
+        const auto number = [](auto id) { return static_cast<std::int64_t>(id.number()); };
+        replies_.send(wire::MomentStepTaken{message.request_id, number(cut->epoch), number(cut->lsn),
+                                            number(cut->first), number(cut->end), cut->data});
     });
 }
 

@@ -76,6 +76,7 @@ private:
     // Refuses a creation that a deletion may have overtaken. Returns true if it refused.
     bool refuse_outdated(const Asked& asked, wire::CreationTicket ticket, bool creates);
     void get_attribute(wire::GetSegmentAttribute message, const Permit& permit);
+    void take_step(wire::MomentStep message, const Permit& permit);
     // `request` outlives the call.
     Task<std::vector<wire::SegmentInfo>> find_infos(const InfoRequest& request);
 

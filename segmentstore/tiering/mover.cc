@@ -227,6 +227,8 @@ MonotonicTime Mover::next_check_time() const {
     const MonotonicTime now = parts_.clock.now();
     MonotonicTime look = now + options_.max_age;
     if (const auto late = snapshots_.late_removal()) look = std::min(look, std::max(*late, now));
+    // A snapshot that is due may have to wait.
+    if (const MonotonicTime paused = snapshots_paused_until(); now < paused) return std::min(look, paused);
     if (snapshot_postponed_) look = std::min(look, proved_at_ + postponed_at_most(options_));
     // A full log may keep the previous snapshot from its anchor. A time in the past would then make the mover spin.
     if (proof_due_) look = std::min(look, (snapshots_.unanchored() ? now : proved_at_) + options_.retry);
@@ -265,7 +267,8 @@ Task<Result<bool>> Mover::do_next() {
         snapshot_postponed_ = false;
     }
     snapshot_postponed_ = snapshot_postponed_ && snapshot_can_wait();
-    if (snapshot_due_ && !snapshot_postponed_ && !parts_.container.full()) {
+    const bool is_paused = !snapshots_.unanchored() && parts_.clock.now() < snapshots_paused_until();
+    if (snapshot_due_ && !snapshot_postponed_ && !is_paused && !parts_.container.full()) {
         MR_CO_TRY_VOID(co_await take_snapshot());
         co_return true;
     }
@@ -355,7 +358,10 @@ Task<Result<void>> Mover::take_snapshot() {
     const MonotonicTime began = parts_.clock.now();
     std::optional<Pace::Move> move;
     if (has_long_passes(parts_.table, options_)) move.emplace(parts_.pace, parts_.clock.now());
-    MR_CO_TRY_VOID(co_await snapshots_.take(windows_.newest().position));
+    takes_snapshot_ = true;
+    const Result<void> taken = co_await snapshots_.take(windows_.newest().position);
+    takes_snapshot_ = false;
+    MR_CO_TRY_VOID(taken);
     move.reset();
     snapshot_due_ = false;
     snapshot_cursor_bytes_ = windows_.cursor_bytes();

@@ -81,6 +81,10 @@ public:
     // See Container. Defined in mover_flush.cc.
     Ticket flush(bool erases);
     std::string missing(const Ticket& ticket) const;
+    // The caller may change the pins until it suspends.
+    Pins& change_pins();
+    // Whether the log and its anchor may be about to change.
+    bool takes_snapshot() const { return takes_snapshot_ || snapshots_.unanchored(); }
     Scrubber& scrubber() { return scrubber_; }
     const Scrubber& scrubber() const { return scrubber_; }
     StorageCheck& check() { return check_; }
@@ -113,6 +117,9 @@ private:
     Task<void> wait_after_failure(const Error& error, int failures);
     // Runs the next step that is due. Returns false if there is none.
     Task<Result<bool>> do_next();
+    MonotonicTime snapshots_paused_until() const {
+        return snapshots_.pins().paused_until(needs_space() || (urgent_window_ && !is_flushing()));
+    }
     // Whether the windows since the last snapshot are too small to justify the next one.
     bool snapshot_can_wait() const;
     // Whether a snapshot now would take too much time from a backlog.
@@ -160,6 +167,7 @@ private:
     bool urgent_window_ = false;  // tier_now() requested the current window
     bool snapshot_due_ = false;   // the cursor passed the anchored snapshot, or dead objects await a snapshot
     bool snapshot_postponed_ = false;
+    bool takes_snapshot_ = false;
     std::uint64_t snapshot_cursor_bytes_ = 0;   // Windows::cursor_bytes() at the last snapshot
     std::chrono::nanoseconds snapshot_took_{};  // the last one, with its removals
     bool removals_due_ = false;

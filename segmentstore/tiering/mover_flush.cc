@@ -18,6 +18,12 @@ Ticket Mover::flush(bool erases) {
     return {flush_through_, erases};
 }
 
+Pins& Mover::change_pins() {
+    if (snapshots_.late_removal() && anchored()) removals_due_ = true;
+    wake_.notify_all();
+    return snapshots_.pins();
+}
+
 void Mover::note_wishes() {
     if (parts_.table.cursor().lsn < flush_through_)
         tier_now_ = true;

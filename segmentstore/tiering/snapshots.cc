@@ -210,6 +210,14 @@ bool Snapshots::is_in_grace(ObjectId id) {
     return true;
 }
 
+bool Snapshots::is_pinned(const ObjectTable::Object& object) {
+    if (object.dirty_since_ms == ObjectTable::kEraseNow && !MR_MUTANT("moment.pin_outlasts_erasure")) return false;
+    const MonotonicTime end = pins_.kept_until(object);
+    if (clock_.now() >= end) return false;
+    grace_ends_ = std::min(end, grace_ends_.value_or(end));
+    return true;
+}
+
 Task<Result<bool>> Snapshots::remove_dead(bool needs_space) {
     std::vector<ObjectId> chosen;
     bool has_more = false;
@@ -218,8 +226,8 @@ Task<Result<bool>> Snapshots::remove_dead(bool needs_space) {
                   [this](const auto& doubt) { return clock_.now() >= doubt.second + options_.late_objects; });
     for (const ObjectId id : table_.objects().dead(anchored_->lsn, anchored_->snapshot)) {
         if (steps_.container().stopped()) co_return false;
-        if (!needs_space && is_in_grace(id)) continue;
         const ObjectTable::Object& object = *table_.objects().find(id);
+        if (!needs_space && (is_in_grace(id) || is_pinned(object))) continue;
         const MonotonicTime now = clock_.now();
         // An erasure removes a late object once more, and then does not wait for it.
         const auto early = removed_early_.find(id);

@@ -13,6 +13,7 @@
 #include "segmentstore/state/segment_table.h"
 #include "segmentstore/state/snapshot.h"
 #include "segmentstore/storage/object_storage.h"
+#include "segmentstore/tiering/pins.h"
 #include "segmentstore/tiering/steps.h"
 #include "segmentstore/tiering/turns.h"
 
@@ -39,11 +40,13 @@ public:
     bool unanchored() const { return unanchored_.has_value(); }
 
     // Removes some of the objects that the anchored snapshot proves dead. Returns whether more remain. Objects
-    // that compaction has replaced stay for their grace, unless `needs_space` is set.
+    // that compaction has replaced stay for their grace, and pinned ones too, unless `needs_space` is set.
     Task<Result<bool>> remove_dead(bool needs_space);
     // Whether a new snapshot would prove more objects dead.
     bool awaits_proof() const { return table_.objects().awaits_proof(anchored_lsn()); }
 
+    Pins& pins() { return pins_; }
+    const Pins& pins() const { return pins_; }
     const std::optional<container::Anchor>& anchored() const { return anchored_; }
     container::Lsn anchored_lsn() const { return anchored_ ? anchored_->lsn : container::Lsn{}; }
     // The log has no operation up to this one any more.
@@ -76,8 +79,9 @@ private:
     Task<Result<void>> remove_one(container::ObjectId id);
     // The time until which a write of this object may still take effect.
     MonotonicTime may_appear_until(const container::ObjectTable::Object& object) const;
-    // Also notes when the grace ends.
+    // These two also note when that ends.
     bool is_in_grace(container::ObjectId id);
+    bool is_pinned(const container::ObjectTable::Object& object);
 
     Clock& clock_;
     log::DurableLog& log_;
@@ -86,6 +90,7 @@ private:
     Steps& steps_;
     Turns& turns_;
     const TieringOptions& options_;
+    Pins pins_{clock_, options_};
     std::optional<container::Anchor> anchored_;
     std::optional<Unanchored> unanchored_;
     std::optional<container::ObjectId> planned_copy_;

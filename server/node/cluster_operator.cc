@@ -103,9 +103,11 @@ Task<Result<Status>> ClusterOperator::wait_healthy(Deadline deadline) {
     }
 }
 
-Task<Result<Status>> ClusterOperator::run_chore(cluster::ChoreTally& tally, Deadline deadline) {
+Task<Result<Status>> ClusterOperator::run_chore(cluster::ChoreTally& tally, Deadline deadline,
+                                                std::optional<std::chrono::seconds> unserved_max) {
     constexpr std::chrono::seconds kRequestEvery{1};
     const cluster::Chore chore = tally.chore();
+    std::optional<Deadline> served_by;
     // A wrong address should fail at once, but a controller that has answered may be restarting.
     for (bool has_answered = chore == cluster::Chore::kSweep;; has_answered = true) {
         const Result<Status> asked = co_await change(request_for(chore));
@@ -116,7 +118,8 @@ Task<Result<Status>> ClusterOperator::run_chore(cluster::ChoreTally& tally, Dead
             MR_CO_TRY(const Status status, co_await wait_until(ended, deadline));
             const Obstacles missing = tally.add(status, request);
             if (missing.empty()) co_return status;
-            MR_CO_TRY_VOID(note_wait(missing, deadline));
+            if (unserved_max && !served_by) served_by = Deadline::after(clock_, *unserved_max);
+            MR_CO_TRY_VOID(note_wait(missing, served_by.value_or(deadline)));
         } else {
             MR_CO_TRY_VOID(note_wait({asked.error().detail()}, deadline));
         }
@@ -124,9 +127,9 @@ Task<Result<Status>> ClusterOperator::run_chore(cluster::ChoreTally& tally, Dead
     }
 }
 
-Task<Result<Status>> ClusterOperator::flush(Deadline deadline) {
+Task<Result<Status>> ClusterOperator::flush(Deadline deadline, std::optional<std::chrono::seconds> unserved_max) {
     cluster::ChoreTally flushed{cluster::Chore::kFlush};
-    MR_CO_TRY(const Status status, co_await run_chore(flushed, deadline));
+    MR_CO_TRY(const Status status, co_await run_chore(flushed, deadline, unserved_max));
     Obstacles losses = flushed.left_behind(status);
     const Obstacles unreadable = take_refusals(losses);
     if (losses.empty() && unreadable.empty()) co_return status;

@@ -6,6 +6,7 @@
 
 #include <chrono>
 #include <functional>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -37,8 +38,8 @@ public:
     // containers also check that long-term storage has what their next owners would need.
     Task<Result<cluster::Status>> wait_healthy(Deadline deadline);
     // Moves all data that was acknowledged before the call to long-term storage. kCorrupt: the storage has lost
-    // objects.
-    Task<Result<cluster::Status>> flush(Deadline deadline);
+    // objects. kTimedOut: also if only unserved containers remain, and have done so for `unserved_max`.
+    Task<Result<cluster::Status>> flush(Deadline deadline, std::optional<std::chrono::seconds> unserved_max = {});
     // Erases all data that was deleted before the call. It does all that it can, and then fails with
     // kFailedPrecondition if a node is stopped or an unknown object remains.
     Task<Result<cluster::Status>> erase(Deadline deadline);
@@ -71,7 +72,8 @@ public:
 
 private:
     // Repeats the request until the tally is complete.
-    Task<Result<cluster::Status>> run_chore(cluster::ChoreTally& tally, Deadline deadline);
+    Task<Result<cluster::Status>> run_chore(cluster::ChoreTally& tally, Deadline deadline,
+                                            std::optional<std::chrono::seconds> unserved_max = {});
     // Reports a wait. Fails with kTimedOut after the deadline.
     Result<void> note_wait(const cluster::Obstacles& obstacles, Deadline deadline);
     Task<Result<cluster::Status>> ask(std::string_view method, std::string request);

@@ -5,8 +5,8 @@
 millrace_library(recovery
   SOURCES backup.cc backup_manifest.cc backup_pruner.cc container_image.cc
     copy_keeper.cc export_container.cc image_writer.cc import.cc
-    intact_run.cc ledger_chain.cc leftovers.cc lost_extents.cc lost_mark.cc metadata_copies.cc new_cluster.cc
-    new_server.cc object_copy.cc object_saver.cc
+    intact_run.cc ledger_chain.cc leftovers.cc lost_extents.cc lost_mark.cc metadata_copies.cc moment.cc
+    new_cluster.cc new_server.cc object_copy.cc object_saver.cc
     old_disks.cc old_log.cc old_server.cc ownership.cc recover.cc restore.cc row_reader.cc
     row_replay.cc salvage.cc topic_salvage.cc transaction_ends.cc
   USES node backup controller cluster inspect store tables container kafka_groups state tiering storage_open

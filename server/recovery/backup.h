@@ -7,6 +7,7 @@
 #include <set>
 
 #include "server/recovery/backup_manifest.h"
+#include "server/recovery/moment.h"
 
 namespace millrace::recovery {
 
@@ -15,8 +16,9 @@ struct BackupRequest {
     std::size_t keep = 0;       // removes all but this many backups and the newest complete one; 0 keeps all
     bool has_users = false;     // the restored servers then need the setting `security`
     bool verifies_all = false;  // reads all earlier copies that the backup uses, and not only a share
-    // kCorrupt and kFailedPrecondition name damage that the flush has met.
+    // kCorrupt and kFailedPrecondition name damage that the flush has met, and kTimedOut what it could not finish.
     std::function<Task<Result<void>>()> flush;
+    ControllerCall call;
     CopyProgress progress;
 };
 

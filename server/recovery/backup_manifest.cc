@@ -8,6 +8,7 @@
 #include "common/cluster/settings.h"
 #include "common/metadata/tree_rules.h"
 #include "common/runtime/fresh_directory.h"
+#include "proto/controller/moments.h"
 #include "segmentstore/storage/open/open_storage.h"
 #include "segmentstore/tiering/index_rebuilder.h"
 
@@ -56,6 +57,9 @@ std::uint64_t Manifest::bytes() const {
 }
 
 bool Manifest::is_complete() const {
+    records::ClusterSettings settings;
+    if (moment.empty() && settings.ParseFromString(metadata.settings) && allows(settings.version(), proto::kMoments))
+        return false;
     return std::ranges::none_of(objects, [](const auto& object) { return object.second == 0; });
 }
 

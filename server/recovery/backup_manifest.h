@@ -22,6 +22,7 @@ struct Manifest {
     std::string moment = {};                               // empty: the backup is not one moment
 
     std::uint64_t bytes() const;
+    // Whether it has all objects, and a moment if its servers could take one.
     bool is_complete() const;
     // kCorrupt.
     Result<std::uint32_t> containers() const;

@@ -11,6 +11,7 @@
 #include "common/runtime/at_once.h"
 #include "segmentstore/storage/open/open_storage.h"
 #include "segmentstore/tiering/index_rebuilder.h"
+#include "server/recovery/moment.h"
 
 namespace millrace::recovery {
 
@@ -39,6 +40,8 @@ Task<Result<std::optional<Manifest>>> Pruner::open() {
 void Pruner::note(const Manifest& manifest) {
     if (keep_ == 0) return;
     intact_.insert(manifest.number);
+    if (records::Moment moment; !manifest.moment.empty() && moment.ParseFromString(manifest.moment))
+        tails_user_[tails_prefix(moment.id())] = manifest.number;
     for (const auto& [name, size] : manifest.objects) last_user_[name] = std::max(last_user_[name], manifest.number);
     if (manifest.number < complete_ || !manifest.is_complete()) return;
     complete_ = manifest.number;
@@ -76,7 +79,12 @@ Task<Result<std::set<storage::ObjectName>>> Pruner::make_room(storage::ObjectSto
         std::ranges::set_difference(names, reusable, std::back_inserter(unused));
     }
     for (const storage::ObjectName& name : unused) present.erase(name);
-    if (prunes) MR_CO_TRY_VOID(co_await remove(std::move(unused)));
+    // Without a lock, an unknown tail may belong to a run that is still going on.
+    std::vector<std::string> tails;
+    if (prunes && lock_) {
+        MR_CO_TRY(tails, co_await backups_.list_documents(kTailsFolder));
+    }
+    if (prunes) MR_CO_TRY_VOID(co_await remove(std::move(unused), std::move(tails)));
     co_return present;
 }
 
@@ -88,19 +96,21 @@ Task<Result<void>> Pruner::add_backup(Manifest& manifest, std::set<storage::Obje
     if (!numbers.empty() && numbers.back() >= manifest.number) co_return overtaken;
     // A copy leaves its file if the source loses the object halfway.
     if (lock_) MR_CO_TRY_VOID(co_await backups_.remove_unfinished());
+    // The runs that have stored these tails can no longer finish once this manifest exists.
+    MR_CO_TRY(std::vector<std::string> tails, co_await backups_.list_documents(kTailsFolder));
     const Result<void> stored = co_await store_manifest(backups_, manifest);
     if (!stored) co_return stored.error().is(ErrorCode::kAlreadyExists) ? overtaken : stored.error();
     if (keep_ == 0) co_return ok();
     numbers_.push_back(manifest.number);
     note(manifest);
     std::erase_if(present, [this](storage::ObjectName name) { return is_needed(name); });
-    const Result<void> removed = co_await remove({present.begin(), present.end()});
+    const Result<void> removed = co_await remove({present.begin(), present.end()}, std::move(tails));
     if (removed) co_return removed;
     co_return Error{removed.error()}.while_doing("backup " + std::to_string(manifest.number) +
                                                  " is stored, but --keep");
 }
 
-Task<Result<void>> Pruner::remove(std::vector<storage::ObjectName> objects) {
+Task<Result<void>> Pruner::remove(std::vector<storage::ObjectName> objects, std::vector<std::string> tails) {
     const std::vector<std::uint64_t> numbers = numbers_;
     for (const std::uint64_t number : numbers) {
         if (number == complete_ || (number >= oldest_kept() && !damaged_.contains(number))) continue;
@@ -108,6 +118,14 @@ Task<Result<void>> Pruner::remove(std::vector<storage::ObjectName> objects) {
         std::erase(numbers_, number);
         ++removed_;
     }
+    std::erase_if(tails, [this](const std::string& name) {
+        const auto user = tails_user_.find(name.substr(0, name.find('-')));
+        return user != tails_user_.end() && std::ranges::binary_search(numbers_, user->second);
+    });
+    const auto remove_tail = [this](const std::string& name) {
+        return backups_.remove_document(kTailsFolder + ("/" + name));
+    };
+    MR_CO_TRY_VOID(co_await for_each_at_once(std::move(tails), remove_tail, kCopiesAtOnce));
     const auto remove_object = [this](storage::ObjectName name) { return backups_.remove(name); };
     co_return co_await for_each_at_once(std::move(objects), remove_object, kCopiesAtOnce);
 }

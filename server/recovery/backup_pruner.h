@@ -34,7 +34,8 @@ private:
     // The backups from this number on stay.
     std::uint64_t oldest_kept() const;
     bool is_needed(storage::ObjectName name) const;
-    Task<Result<void>> remove(std::vector<storage::ObjectName> objects);
+    // Of `tails`, it removes those that no kept backup needs.
+    Task<Result<void>> remove(std::vector<storage::ObjectName> objects, std::vector<std::string> tails);
 
     const Runtime runtime_;
     storage::LongTermStorage& backups_;
@@ -44,6 +45,7 @@ private:
     // The newest intact manifests, and for each of their objects the newest one that lists it.
     std::set<std::uint64_t> intact_;
     std::map<storage::ObjectName, std::uint64_t> last_user_;
+    std::map<std::string, std::uint64_t> tails_user_;  // by the prefix of their names
     std::set<std::uint64_t> damaged_;
     // The newest complete backup.
     std::uint64_t complete_ = 0;

@@ -21,13 +21,11 @@ constexpr std::uint64_t kObjectBytesMax = storage::ObjectStorage::kMaxObjectByte
 
 class Export {
 public:
-    Export(inspect::StoreView& source, ContainerId id, storage::ObjectStorage& target, Generation generation)
-        : source_{source},
-          container_{source.container(id)},
-          target_{target},
-          next_{id, first_epoch_of(generation), 1} {}
+    Export(container::Container* source, storage::ObjectStorage& from, ContainerId id, storage::ObjectStorage& target,
+           Generation generation)
+        : from_{from}, container_{source}, target_{target}, next_{id, first_epoch_of(generation), 1} {}
 
-    Task<Result<ExportedContainer>> run(const std::vector<storage::ObjectName>& present, std::int64_t now_ms) {
+    Task<Result<ExportedImage>> run(const std::vector<storage::ObjectName>& present, std::int64_t now_ms) {
         image_.wall_ms = now_ms;
         for (const storage::ObjectName& name : present) image_.garbage.insert(id_of(name));
         if (container_ != nullptr) {
@@ -40,7 +38,7 @@ public:
             image_.topics.partitions = container_->partitions();
         }
         // The image lists everything itself, and the cluster builds indexes of its own.
-        tiering::History history{source_.storage(), next_.container};
+        tiering::History history{from_, next_.container};
         for (container::SnapshotSegment& segment : image_.segments) MR_CO_TRY_VOID(co_await history.expand(segment));
         MR_CO_TRY_VOID(history.check_whole());
         std::set<container::ObjectId> needed;
@@ -56,9 +54,7 @@ public:
         }
         for (container::SnapshotSegment& segment : image_.segments) MR_CO_TRY_VOID(co_await tier_rest(segment));
         MR_CO_TRY_VOID(co_await finish_object());
-        MR_CO_TRY(result_.anchor, co_await store_image(target_, next_, image_));
-        result_.segments = image_.segments.size();
-        co_return result_;
+        co_return ExportedImage{std::move(image_), next_, written_bytes_};
     }
 
 private:
@@ -66,10 +62,10 @@ private:
     Task<Result<container::ObjectId>> copy_object(container::ObjectId id) {
         const storage::ObjectName name{next_.container, id.epoch, id.sequence};
         storage::ObjectName copy = name;
-        storage::ObjectStorage& from = source_.storage();
         if (image_.garbage.contains(id)) {
+            if (&from_ == &target_) co_return id;
             // The footer has the checksums of all extents. It differs if the source was restored from a backup since.
-            MR_CO_TRY(const tiering::ObjectFooter ours, co_await tiering::read_footer(from, name));
+            MR_CO_TRY(const tiering::ObjectFooter ours, co_await tiering::read_footer(from_, name));
             const Result<tiering::ObjectFooter> theirs = co_await tiering::read_footer(target_, name);
             if (theirs && *theirs == ours) co_return id;
             if (!theirs && !theirs.error().is(ErrorCode::kCorrupt)) co_return theirs.error();
@@ -77,12 +73,12 @@ private:
             copy = next_;
             ++next_.sequence;
         }
-        MR_CO_TRY(const inspect::CheckedObject checked, co_await inspect::check_object(from, name));
+        MR_CO_TRY(const inspect::CheckedObject checked, co_await inspect::check_object(from_, name));
         MR_CO_TRY(const auto writer, co_await target_.create(copy));
         std::vector<Bytes> header{Bytes{tiering::encode_object_header({checked.kind, copy})}};
         MR_CO_TRY_VOID(co_await writer->append(std::move(header)));
-        MR_CO_TRY_VOID(co_await finish_copy(from, name, checked.bytes, *writer));
-        result_.written_bytes += checked.bytes;
+        MR_CO_TRY_VOID(co_await finish_copy(from_, name, checked.bytes, *writer));
+        written_bytes_ += checked.bytes;
         co_return id_of(copy);
     }
 
@@ -125,7 +121,7 @@ private:
         MR_CO_TRY(const tiering::ObjectFooter footer, co_await writer_->finish());
         for (const tiering::StoredExtent& extent : footer.extents) {
             in_object_.at(extent.segment)->extents.push_back(extent.in(id_of(next_)));
-            result_.written_bytes += extent.length;
+            written_bytes_ += extent.length;
         }
         writer_.reset();
         in_object_.clear();
@@ -133,14 +129,14 @@ private:
         co_return ok();
     }
 
-    inspect::StoreView& source_;
-    container::Container* const container_;  // null: no server has ever opened it
+    storage::ObjectStorage& from_;
+    container::Container* const container_;
     storage::ObjectStorage& target_;
     storage::ObjectName next_;
     ContainerImage image_;
     std::unique_ptr<tiering::DataObjectWriter> writer_;
     std::map<std::uint64_t, container::SnapshotSegment*> in_object_;  // by key
-    ExportedContainer result_;
+    std::uint64_t written_bytes_ = 0;
 };
 
 }  // namespace
@@ -149,8 +145,19 @@ Task<Result<ExportedContainer>> export_container(inspect::StoreView& source, Con
                                                  storage::ObjectStorage& target,
                                                  const std::vector<storage::ObjectName>& present, Generation generation,
                                                  std::int64_t now_ms) {
-    Export one{source, id, target, generation};
-    Result<ExportedContainer> exported = co_await one.run(present, now_ms);
+    MR_CO_TRY(const ExportedImage exported,
+              co_await export_image(source.container(id), source.storage(), id, target, present, generation, now_ms));
+    Result<Bytes> anchor = co_await store_image(target, exported.next, exported.image);
+    if (!anchor) co_return std::move(anchor).error().while_doing("container " + to_string(id));
+    co_return ExportedContainer{*anchor, exported.image.segments.size(), exported.written_bytes};
+}
+
+Task<Result<ExportedImage>> export_image(container::Container* source, storage::ObjectStorage& from, ContainerId id,
+                                         storage::ObjectStorage& target,
+                                         const std::vector<storage::ObjectName>& present, Generation generation,
+                                         std::int64_t now_ms) {
+    Export one{source, from, id, target, generation};
+    Result<ExportedImage> exported = co_await one.run(present, now_ms);
     if (!exported) co_return std::move(exported).error().while_doing("container " + to_string(id));
     co_return exported;
 }

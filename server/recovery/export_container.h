@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Exports one container of a standalone server to a long-term storage, without changing the source. Thread rule: the
-// container's executor. Lifetime: all references outlive the call.
+// Exports a read-only container to a long-term storage, without changing the source.
+// Thread rule: the container's executor. Lifetime: all references outlive the call.
 #pragma once
 
 #include <vector>
@@ -23,5 +23,17 @@ Task<Result<ExportedContainer>> export_container(inspect::StoreView& source, Con
                                                  storage::ObjectStorage& target,
                                                  const std::vector<storage::ObjectName>& present, Generation generation,
                                                  std::int64_t now_ms);
+
+struct ExportedImage {
+    ContainerImage image;
+    storage::ObjectName next;  // the name for its snapshot
+    std::uint64_t written_bytes = 0;
+};
+
+// The first half of export_container(), which stores no snapshot. `source` is null if no server has ever opened it.
+Task<Result<ExportedImage>> export_image(container::Container* source, storage::ObjectStorage& from, ContainerId id,
+                                         storage::ObjectStorage& target,
+                                         const std::vector<storage::ObjectName>& present, Generation generation,
+                                         std::int64_t now_ms);
 
 }  // namespace millrace::recovery

@@ -118,6 +118,14 @@ Task<Result<void>> NewCluster::fill(controller::backup::Tree nodes, const std::v
     co_return written ? ok() : explain(written.error());
 }
 
+Task<Result<void>> NewCluster::note_restore(controller::backup::LengthOf length_of,
+                                            controller::backup::RestoreHooks hooks) {
+    hooks.guard = guard_;
+    const Result<void> noted =
+        co_await controller::backup::note_restore(runtime_, store_.unsettled(), std::move(length_of), std::move(hooks));
+    co_return noted ? ok() : explain(noted.error());
+}
+
 Task<Result<void>> NewCluster::store_first_copy(storage::LongTermStorage& storage, Generation generation) {
     MR_CO_TRY_VOID(
         co_await store_copy(runtime_, store_, unfinished_->settings.SerializeAsString(), generation, storage));

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "common/runtime/runtime.h"
+#include "controller/backup/restore.h"
 #include "controller/backup/tree.h"
 #include "proto/records/cluster.pb.h"
 #include "segmentstore/storage/long_term_storage.h"
@@ -43,6 +44,8 @@ public:
     Task<Result<void>> begin(Attempt attempt);
     // Writes the controller's nodes, and a log for each anchor.
     Task<Result<void>> fill(controller::backup::Tree nodes, const std::vector<Bytes>& anchors, Generation generation);
+    // See controller::backup::note_restore(). It follows fill().
+    Task<Result<void>> note_restore(controller::backup::LengthOf length_of, controller::backup::RestoreHooks hooks);
     // Stores the first copy of the metadata, so that the storage alone can restore the cluster from the start.
     Task<Result<void>> store_first_copy(storage::LongTermStorage& storage, Generation generation);
     // Replaces the note of an unfinished attempt with the cluster's settings. REQUIRES: unfinished().

@@ -13,13 +13,17 @@
 #include "common/cluster/settings.h"
 #include "common/model/copy.h"
 #include "common/model/offset_gap.h"
+#include "common/runtime/mutant.h"
 #include "controller/backup/metadata_copy.h"
 #include "controller/retention/hold.h"
+#include "controller/store/bookmark_store.h"
 #include "controller/store/paths.h"
 #include "controller/users/suspension.h"
 #include "segmentstore/groups/group_log.h"
+#include "server/recovery/export_container.h"
 #include "server/recovery/leftovers.h"
 #include "server/recovery/metadata_copies.h"
+#include "server/recovery/moment.h"
 #include "server/recovery/new_cluster.h"
 #include "server/recovery/old_disks.h"
 #include "server/recovery/old_server.h"
@@ -52,6 +56,11 @@ public:
         if (cluster_) MR_CO_TRY_VOID(co_await take_storage());
 
         MR_CO_TRY(Listing listing, co_await list_objects(*storage_, old_.containers()));
+        if (request_.moment != nullptr) {
+            const Generation generation = next_generation(listing);
+            MR_CO_TRY_VOID(co_await restore_moment(listing, generation));
+            co_return co_await finish(generation);
+        }
         for (std::uint32_t number = 0; number < old_.containers(); ++number) {
             MR_CO_TRY_VOID(co_await salvage_container(ContainerId{number}, listing[number]));
         }
@@ -61,10 +70,18 @@ public:
             co_return ok();
         }
 
-        const Generation generation =
-            std::max(newest_generation(listing), copies_.empty() ? 0 : copies_.back().generation) + 1;
+        const Generation generation = next_generation(listing);
         MR_CO_TRY(const std::vector<Bytes> anchors, co_await store_images(generation));
         MR_CO_TRY_VOID(co_await cluster_->fill(std::move(nodes), anchors, generation));
+        co_return co_await finish(generation);
+    }
+
+private:
+    Generation next_generation(const Listing& listing) const {
+        return std::max(newest_generation(listing), copies_.empty() ? 0 : copies_.back().generation) + 1;
+    }
+
+    Task<Result<void>> finish(Generation generation) {
         const std::string document = "recoveries/" + std::to_string(generation);
         report_.stored_as = "meta/" + document;
         MR_CO_TRY(const std::string text, request_.report(report_));
@@ -73,7 +90,6 @@ public:
         co_return co_await cluster_->finish();
     }
 
-private:
     Task<Result<void>> check_target_path() {
         MR_CO_TRY_VOID(co_await cluster_->look());
         if (cluster_->finished()) co_return cluster_->occupied();
@@ -182,6 +198,58 @@ private:
         co_return co_await hand_storage_to(settings, *storage_);
     }
 
+    // The containers and the metadata fit each other, so only the time after the moment needs care.
+    Task<Result<void>> restore_moment(const Listing& listing, Generation generation) {
+        const records::Moment& moment = request_.moment->moment;
+        const std::int64_t now_ms = runtime_.clock.wall_now().time_since_epoch().count();
+        report_.is_moment = true;
+        report_.copy_ms = moment.taken_ms();
+        std::map<std::string, std::pair<std::int64_t, std::int64_t>> bounds;  // each segment's start and length
+        std::vector<Bytes> anchors;
+        for (std::uint32_t number = 0; number < old_.containers(); ++number) {
+            const ContainerId id{number};
+            const auto store = [&](container::Container& container) -> Task<Result<void>> {
+                for (const auto& segment : container.segments()) {
+                    if (!segment->merged) bounds[segment->name] = {segment->visible_start(), segment->visible_length()};
+                }
+                MR_CO_TRY(ExportedImage exported, co_await export_image(&container, *storage_, id, *storage_,
+                                                                        listing[number], generation, now_ms));
+                report_.containers.push_back(
+                    {exported.next.to_string(), moment.taken_ms(), exported.image.segments.size()});
+                note_doubt(exported.image);
+                if (!MR_MUTANT("restore.no_gap")) skip_offsets(exported.image, now_ms);
+                MR_CO_TRY(Bytes anchor, co_await store_image(*storage_, exported.next, exported.image));
+                anchors.push_back(std::move(anchor));
+                co_return ok();
+            };
+            MR_CO_TRY_VOID(co_await request_.moment->visit(runtime_, id, *storage_, store));
+        }
+        report_skips();
+        controller::backup::Tree nodes;
+        for (const records::Moment::Node& node : moment.nodes()) {
+            if (node.value().empty() && MR_MUTANT("moment.drops_empty_nodes")) continue;
+            nodes[node.path()] = {node.value(), node.rewritten(), metadata::ChangeId{node.created()}};
+        }
+        hold_retention(nodes);
+        suspend_users(nodes);
+        MR_CO_TRY_VOID(co_await cluster_->fill(std::move(nodes), anchors, generation));
+
+        const auto length_of = [&bounds](std::string segment) -> Task<std::optional<std::int64_t>> {
+            co_return bounds.contains(segment) ? std::optional{bounds.at(segment).second} : std::nullopt;
+        };
+        const auto report_stream = [&](const StreamName& name, const controller::store::HistoryEnd& end) {
+            if (name.stream.starts_with('_')) return;
+            auto& stream = report_.streams.emplace_back(name, moment.taken_ms(), 0, end);
+            const std::string prefix = name.to_string() + "/";
+            for (auto one = bounds.lower_bound(prefix); one != bounds.end() && one->first.starts_with(prefix); ++one) {
+                if (std::ranges::count(one->first, '#') == 1) stream.bytes += one->second.second - one->second.first;
+            }
+        };
+        MR_CO_TRY_VOID(co_await cluster_->note_restore(length_of, {std::nullopt, report_stream}));
+        std::ranges::sort(report_.streams, {}, &controller::backup::RecoveredStream::name);
+        co_return ok();
+    }
+
     Task<Result<void>> salvage_container(ContainerId id, std::vector<storage::ObjectName>& listed) {
         std::vector<Stretch> stretches = disks_.stretches_of(id);
         if (server_ && report_.has_read_logs) {
@@ -241,11 +309,15 @@ private:
             MR_CO_TRY_VOID(co_await find_raised_starts(*storage_, id, by_container[number], containers_[number].image));
             apply_states(by_container[number], now_ms, containers_[number].image);
             note_doubt(containers_[number].image);
+            if (containers_[number].image.first_new_offset == 0) skip_offsets(containers_[number].image, now_ms);
             report_leftovers(number, kept_leftovers(listing[number], containers_[number].image));
         }
-        settle_kept_offsets(now_ms);
+        report_skips();
         hold_retention(reconciled.nodes);
         suspend_users(reconciled.nodes);
+        // The copy of the metadata may lack a bookmark, so the wait does not depend on its contents.
+        reconciled.nodes.try_emplace(std::string{controller::store::kBookmarksInDoubt});
+        report_.findings.push_back({"bookmarks", controller::store::kDoubtReason});
         co_return std::move(reconciled.nodes);
     }
 
@@ -256,32 +328,31 @@ private:
 
     // A whole log does not prove that its offsets are the last: a cluster may have gone on from it, after an earlier
     // recovery or on other disks.
-    void settle_kept_offsets(std::int64_t now_ms) {
+    void skip_offsets(ContainerImage& image, std::int64_t now_ms) {
         using Kind = container::PartitionChange::Kind;
-        std::size_t count = 0;
-        for (SalvagedContainer& one : containers_) {
-            if (one.image.first_new_offset > 0) continue;
-            std::set<container::SegmentKey> copies;
-            for (const container::SnapshotSegment& row : one.image.segments) {
-                if (is_copy(row.policy)) copies.insert(row.key);
-            }
-            container::Partitions& partitions = one.image.topics.partitions;
-            for (const auto& [name, partition] : partitions.all()) {
-                if (partition.open.empty()) continue;
-                // A mirror continues its copy at the source's offsets, so that gap waits for the finish.
-                const bool waits = copies.contains(partition.open.front().key);
-                if (!waits) ++count;
-                partitions.change(name,
-                                  {.kind = waits ? Kind::kOweGap : Kind::kSkip,
-                                   .number = partition.changes,
-                                   .start = partition.end,
-                                   .end = container::RecordOffset{offset_behind_gap(partition.end.number(), now_ms)}},
-                                  now_ms);
-            }
+        std::set<container::SegmentKey> copies;
+        for (const container::SnapshotSegment& row : image.segments) {
+            if (is_copy(row.policy)) copies.insert(row.key);
         }
-        if (count == 0) return;
-        report_.findings.push_back({"topics", "the offsets of " + counted(count, "partition") +
-                                                  " with whole logs go on at least " +
+        container::Partitions& partitions = image.topics.partitions;
+        for (const auto& [name, partition] : partitions.all()) {
+            if (partition.open.empty()) continue;
+            // A mirror continues its copy at the source's offsets, so that gap waits for the finish.
+            const bool waits = copies.contains(partition.open.front().key);
+            if (!waits) ++skips_;
+            partitions.change(name,
+                              {.kind = waits ? Kind::kOweGap : Kind::kSkip,
+                               .number = partition.changes,
+                               .start = partition.end,
+                               .end = container::RecordOffset{offset_behind_gap(partition.end.number(), now_ms)}},
+                              now_ms);
+        }
+    }
+
+    void report_skips() {
+        if (skips_ == 0) return;
+        report_.findings.push_back({"topics", "the offsets of " + counted(skips_, "partition") +
+                                                  (report_.is_moment ? "" : " with whole logs") + " go on at least " +
                                                   std::to_string(kRecoveryOffsetGap) + " higher"});
     }
 
@@ -294,7 +365,9 @@ private:
 
     void hold_retention(controller::backup::Tree& nodes) {
         using controller::retention::Hold;
-        const auto has_policy = [](const auto& node) { return node.first.starts_with(controller::store::kRetention); };
+        const auto has_policy = [](const auto& node) {
+            return node.first.starts_with(controller::store::kRetention) && node.first.contains('+');
+        };
         if (std::ranges::none_of(nodes, has_policy)) return;
         nodes.try_emplace(std::string{Hold::kPath});
         report_.findings.push_back({"retention", Hold::kReason});
@@ -354,6 +427,7 @@ private:
     std::vector<SalvagedContainer> containers_;
     Commits commits_;
     DecidedCommits decided_;
+    std::size_t skips_ = 0;  // the partitions that skip_offsets() has given a gap
     RecoveryReport report_;
 };
 

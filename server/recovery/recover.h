@@ -14,6 +14,8 @@
 
 namespace millrace::recovery {
 
+struct SavedMoment;
+
 struct RecoveryReport {
     struct Container {
         std::string snapshot;          // empty: there is none
@@ -28,6 +30,7 @@ struct RecoveryReport {
     std::vector<controller::backup::RecoveredStream> streams;
     std::vector<controller::backup::Finding> findings;
     bool has_read_logs = false;
+    bool is_moment = false;   // everything is as it was at `copy_ms`
     bool has_damage = false;  // an object or a copy of the metadata is missing or damaged
     std::string stored_as;    // the document that keeps this report; empty in a dry run
 };
@@ -44,6 +47,8 @@ struct RecoverRequest {
     std::vector<std::string> node_directories{};
     bool force = false;                          // takes the storage even from nodes that still run
     std::shared_ptr<keyvalue::Engine> engine{};  // opens the metadata of standalone servers
+    // If set, the storage has the objects of this moment, and the call restores it.
+    const SavedMoment* moment = nullptr;
 };
 
 // Without a session it only reports, and changes nothing. A call that fails or is killed can be repeated.

@@ -33,6 +33,7 @@ public:
             MR_CO_TRY_VOID(co_await inspect::check_object(*backups_, name));
             co_return ok();
         }));
+        MR_CO_TRY_VOID(co_await check_tails());
         co_return std::move(manifest_);
     }
 
@@ -40,12 +41,16 @@ public:
         MR_CO_TRY_VOID(co_await open_backup());
         MR_CO_TRY_VOID(co_await open_target(session, false));
         MR_CO_TRY(const std::vector<CopyName> copies, co_await list_copies(*target_));
-        if (copies.empty()) {
+        MR_CO_TRY_VOID(co_await check_tails());
+        // Only the copying finds damage, so a repetition that allows some must look again.
+        if (copies.empty() || request_.allows_damage)
             MR_CO_TRY_VOID(co_await for_each_object([this](storage::ObjectName name) { return copy(name); }));
+        if (copies.empty()) {
             const Bytes metadata{controller::backup::encode_copy(manifest_.metadata)};
             MR_CO_TRY_VOID(co_await target_->create_document(CopyName{manifest_.generation, 1}.document(), metadata));
         }
-        MR_CO_TRY_VOID(co_await request_.recover());
+        const SavedMoment saved{moment_, *backups_};
+        MR_CO_TRY_VOID(co_await request_.recover(manifest_.moment.empty() || has_damage_ ? nullptr : &saved));
         // The recovery has given the storage another id.
         MR_CO_TRY(target_, co_await storage::open_storage(runtime_, request_.storage));
         co_return co_await target_->remove_document(note_);
@@ -60,6 +65,9 @@ private:
         if (!manifest && is_damage(manifest.error()))
             co_return Error{manifest.error().code(), manifest.error().detail() + ". --list shows the other backups"};
         MR_CO_TRY(manifest_, std::move(manifest));
+        if (manifest_.moment.empty()) co_return ok();
+        MR_CO_TRY(const std::uint32_t containers, manifest_.containers());
+        MR_CO_TRY(moment_, decode_moment(manifest_.moment, containers));
         co_return ok();
     }
 
@@ -124,13 +132,27 @@ private:
         const auto one = [&](storage::ObjectName name) -> Task<Result<void>> {
             const Result<void> result = co_await work(name);
             request_.progress(++done, manifest_.objects.size());
-            if (result || !is_damage(result.error())) co_return result;
-            if (request_.allows_damage) co_return ok();
-            co_return Error{ErrorCode::kCorrupt, "backup " + std::to_string(manifest_.number) +
-                                                     " is damaged: " + result.error().detail() +
-                                                     ". Choose another with --number, or restore with --allow-damage"};
+            co_return judge(result);
         };
         co_return co_await for_each_at_once(std::move(names), one, kCopiesAtOnce);
+    }
+
+    Task<Result<void>> check_tails() {
+        const SavedMoment saved{moment_, *backups_};
+        for (std::uint32_t number = 0; std::cmp_less(number, moment_.cuts_size()); ++number) {
+            const Result<std::vector<Bytes>> tail = co_await saved.read_tail(ContainerId{number});
+            if (!tail) MR_CO_TRY_VOID(judge(tail.error()));
+        }
+        co_return ok();
+    }
+
+    Result<void> judge(const Result<void>& result) {
+        if (result || !is_damage(result.error())) return result;
+        has_damage_ = true;
+        if (request_.allows_damage) return ok();
+        return Error{ErrorCode::kCorrupt, "backup " + std::to_string(manifest_.number) +
+                                              " is damaged: " + result.error().detail() +
+                                              ". Choose another with --number, or restore with --allow-damage"};
     }
 
     Task<Result<void>> copy(storage::ObjectName name) {
@@ -148,6 +170,8 @@ private:
     std::unique_ptr<storage::LongTermStorage> backups_;
     std::unique_ptr<storage::LongTermStorage> target_;
     Manifest manifest_;
+    records::Moment moment_;
+    bool has_damage_ = false;
     std::string note_;  // its name in the target
 };
 

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Fills a new long-term storage from a backup, for a recovery (docs/operate/backup.md). Thread rule: one executor.
-// Lifetime: the session outlives the call.
+// Fills a new long-term storage from a backup, and makes a server or cluster of it (docs/operate/backup.md).
+// Thread rule: one executor. Lifetime: the session outlives the call.
 #pragma once
 
 #include "server/recovery/backup_manifest.h"
+#include "server/recovery/moment.h"
 
 namespace millrace::recovery {
 
@@ -15,7 +16,8 @@ struct RestoreRequest {
     std::string storage;
     std::string data_directory;  // of a new server, unless there is a session
     std::string zookeeper;       // the session's address and path
-    std::function<Task<Result<void>>()> recover;
+    // The moment is null if the backup has none, or is damaged.
+    std::function<Task<Result<void>>(const SavedMoment*)> recover;
     CopyProgress progress;
 };
 

@@ -47,7 +47,7 @@ Task<void> RestoreWatch::note_start(segmentstore::SegmentStore& store, std::uint
     if (!signs_.empty()) {
         MR_LOG_WARN(
             "the data directory is a copy or restored, so the offsets of topics get a gap, newer positions are "
-            "refused, and open transactions cannot commit");
+            "refused, and only whole transactions can commit");
     }
     co_await renew_origin();
     const Deadline deadline = Deadline::after(runtime_.clock, kGapsWaitMax);

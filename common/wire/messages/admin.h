@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Messages of the admin port. message.h explains walk().
+// Messages of the admin port, and those for the moment of a backup. message.h explains walk().
 #pragma once
 
 #include <cstddef>
@@ -83,6 +83,53 @@ struct StorageChunksListed {
     static void walk(V& v, M& m) {
         v("request_id", m.request_id);
         v.list("chunks", m.chunks);
+    }
+};
+
+// Concerns the container of `segment`, which need not exist.
+struct MomentStep {
+    enum Step : std::int8_t { kPrepare, kHold, kRelease, kReadTail, kEnd };
+
+    RequestId request_id = 0;
+    std::string segment;
+    std::string delegation_token;
+    std::int64_t moment = 0;
+    std::int8_t step = kPrepare;
+    std::int64_t first = 0;  // these two are the entries to read
+    std::int64_t end = 0;
+
+    static constexpr FrameType kType = FrameType::kMomentStep;
+    bool operator==(const MomentStep&) const = default;
+    template <class V, class M>
+    static void walk(V& v, M& m) {
+        v("request_id", m.request_id);
+        v("segment", m.segment);
+        v.token("delegation_token", m.delegation_token);
+        v("moment", m.moment);
+        v("step", m.step);
+        v("first", m.first);
+        v("end", m.end);
+    }
+};
+
+struct MomentStepTaken {
+    RequestId request_id = 0;
+    std::int64_t epoch = 0;
+    std::int64_t lsn = 0;
+    std::int64_t first = 0;
+    std::int64_t end = 0;
+    Bytes data{};  // the anchor after a hold, and the entries after a read
+
+    static constexpr FrameType kType = FrameType::kMomentStepTaken;
+    bool operator==(const MomentStepTaken&) const = default;
+    template <class V, class M>
+    static void walk(V& v, M& m) {
+        v("request_id", m.request_id);
+        v("epoch", m.epoch);
+        v("lsn", m.lsn);
+        v("first", m.first);
+        v("end", m.end);
+        v("data", m.data);
     }
 };
 

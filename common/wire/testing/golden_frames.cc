@@ -210,6 +210,12 @@ const std::vector<GoldenFrame>& golden_frames() {
                                27},
          "00000057 00000050 00000000000000070003732f74000000020000000d000000016bffffffffffffffff0000000600"
          "00000276760000000e000000026162800000000000000000000004000000000001000000000000001b"},
+        {"MomentStep", MomentStep{7, "s/t", "tok", 9, MomentStep::kReadTail, 1, 2},
+         "000000e8 0000002b 0000000000000007 0003732f74 0003746f6b 0000000000000009 03 0000000000000001 "
+         "0000000000000002"},
+        {"MomentStepTaken", MomentStepTaken{7, 3, 4, 1, 2, golden_bytes("0001")},
+         "000000e9 0000002e 0000000000000007 0000000000000003 0000000000000004 0000000000000001 0000000000000002 "
+         "00000002 0001"},
         {"FlushToStorage", FlushToStorage{3, "tok", 7}, "fffffffd 00000011 000000030003746f6b0000000000000007"},
         {"StorageFlushed", StorageFlushed{7}, "fffffffc 00000008 0000000000000007"},
         {"ListStorageChunks", ListStorageChunks{"s/t", "tok", 7},

@@ -65,6 +65,7 @@ final class BookmarkCalls {
             request.addTransactions(Marks.BookmarkTransaction.newBuilder()
                     .setScope(transaction.stream().scope())
                     .setStream(transaction.stream().stream())
+                    .setSize(transaction.size())
                     .setHigh(transaction.id().getMostSignificantBits())
                     .setLow(transaction.id().getLeastSignificantBits()));
         }

@@ -76,7 +76,7 @@ public final class EventWriter implements AutoCloseable {
         } else if (payload.length > RecordFrames.REST_BYTES_MAX && isTopic()) {
             throw RecordFrames.tooLarge();
         } else {
-            stage(key, routingKey, 0, payload, callback);
+            stage(key, routingKey, 0, payload, payload.length, callback);
         }
     }
 
@@ -104,7 +104,8 @@ public final class EventWriter implements AutoCloseable {
         boolean hasTime = record.timestamp() != EventRecord.NO_TIMESTAMP;
         askIfLarge(RecordFrames.sizeOf(record.key()) + RecordFrames.sizeOf(record.value()));
         if (!isTopic() && !hasTime && record.value() != null && record.headers().isEmpty()) {
-            stage(key, record.key() == null ? null : record.key().clone(), 0, record.value(), callback);
+            byte[] keptKey = record.key() == null ? null : record.key().clone();
+            stage(key, keptKey, 0, record.value(), record.value().length, callback);
             return;
         }
         if (!writer.topic.isTopicNow()) {
@@ -200,14 +201,14 @@ public final class EventWriter implements AutoCloseable {
     private void stageRecord(double key, EventRecord record, long timestamp, Callback callback) {
         byte[] frame = RecordFrames.encode(record, timestamp);
         if (frame == null) throw RecordFrames.tooLarge();
-        stage(key, null, RecordFrames.TYPE, frame, callback);
+        stage(key, null, RecordFrames.TYPE, frame, record.value() == null ? 0 : record.value().length, callback);
     }
 
-    private void stage(double key, @Nullable Object keptKey, int type, byte[] payload, Callback callback) {
+    private void stage(double key, @Nullable Object keptKey, int type, byte[] payload, int valueBytes, Callback callback) {
         if (callback == null) throw MillraceException.invalid("an event's callback is null");
         if (payload.length > Event.MAX_BYTES) {
             throw MillraceException.invalid("an event has " + payload.length + " bytes; the limit is 1 GiB");
         }
-        writer.staging.write(key, keptKey, type, payload, callback, !loop.thread.inEventLoop());
+        writer.staging.write(key, keptKey, type, payload, valueBytes, callback, !loop.thread.inEventLoop());
     }
 }

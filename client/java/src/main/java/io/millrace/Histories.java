@@ -10,6 +10,7 @@ import java.io.IOException;
 import java.util.List;
 import java.util.Map;
 import java.util.NavigableMap;
+import java.util.Optional;
 import java.util.TreeMap;
 
 /**
@@ -38,14 +39,20 @@ record Histories(int current, List<Past.EndedHistory> ended) {
         }
     }
 
-    /** Returns the id of the history that has ended last, or else the current one. */
+    /** Returns the id of the last history that has ended without one moment, or else the current one. */
     int lastEnded() {
-        return ended.isEmpty() ? current : ended.get(ended.size() - 1).getId();
+        return lastRecovered().map(Past.EndedHistory::getId).orElse(current);
     }
 
-    /** Returns whether the last history of a stream with one segment has ended at this offset. */
+    /** Returns whether that history of a stream with one segment has ended at this offset. */
     boolean lastEndedAt(long offset) {
-        return !ended.isEmpty() && ended.get(ended.size() - 1).getOffsetsList().equals(List.of(offset));
+        return lastRecovered()
+                .filter(history -> history.getOffsetsList().equals(List.of(offset)))
+                .isPresent();
+    }
+
+    private Optional<Past.EndedHistory> lastRecovered() {
+        return ended.stream().filter(history -> !history.getOneMoment()).reduce((earlier, later) -> later);
     }
 
     /** Throws FAILED_PRECONDITION if the history is unknown, or has ended before the offsets. */

@@ -64,6 +64,7 @@ final class Staging {
     private Generation current = new Generation();
     private long memory;
     private long failedEvents;
+    private long eventBytes;
     private @Nullable MillraceException refusal;
     private @Nullable MillraceException failure;
 
@@ -93,6 +94,7 @@ final class Staging {
             @Nullable Object keptKey,
             int type,
             byte[] payload,
+            int valueBytes,
             EventWriter.Callback done,
             boolean mayWait) {
         boolean mustWake;
@@ -107,6 +109,7 @@ final class Staging {
             mustWake = woken.isEmpty();
             add(current, key, keptKey, type, payload, 0, payload.length, done);
             ++current.events;
+            eventBytes += Event.HEADER_BYTES + valueBytes;
             mustWake &= !woken.isEmpty();
         }
         if (mustWake) wake.run();
@@ -240,6 +243,10 @@ final class Staging {
             current.events = 0;
         }
         settle(List.of(), null);
+    }
+
+    synchronized long eventBytes() {
+        return eventBytes;
     }
 
     synchronized long failedEvents() {

@@ -45,6 +45,7 @@ public final class Transaction implements AutoCloseable {
     private volatile boolean flushed;
     private volatile boolean committed;
     private volatile boolean commitInDoubt;
+    private volatile boolean isResumed;
     private volatile @Nullable Future<?> nextPing;
 
     private Transaction(Core core, StreamName stream, UUID id, Duration lease, List<Segment> parents, TopicKeys keys) {
@@ -84,6 +85,7 @@ public final class Transaction implements AutoCloseable {
                         List.of(new Segment(new SegmentId(0), KeyRange.ALL)),
                         TopicKeys.ANY_TOPIC);
         resumed.commitInDoubt = true;
+        resumed.isResumed = true;
         if (status == Status.OPEN) {
             core.loop.execute(() -> resumed.pingAfter(lease.dividedBy(4)));
         } else {
@@ -111,6 +113,11 @@ public final class Transaction implements AutoCloseable {
         return events;
     }
 
+    /** Returns the size of the events so far, for {@link #commit(long)}. It is -1 for a resumed transaction. */
+    public long size() {
+        return isResumed ? -1 : writer.staging.eventBytes();
+    }
+
     /** Asks the server for the transaction's state. */
     public Status status() {
         return loop.await(() -> calls.status(id));
@@ -122,11 +129,19 @@ public final class Transaction implements AutoCloseable {
      * the call; that is always safe.
      */
     public void commit() {
+        commit(size());
+    }
+
+    /**
+     * Like {@link #commit()}, with the last {@link #size} of the object that has written the events. A server that was
+     * moved or restored since then commits only if it finds that size.
+     */
+    public void commit(long size) {
         if (committed) return;
         try {
             finishWriting();
             loop.await(() ->
-                    TransactionBatches.of(writer.core, writer.stream, lease, 0).commit(id));
+                    TransactionBatches.of(writer.core, writer.stream, lease, 0).commit(id, size));
         } catch (MillraceException failure) {
             if (flushed && failure.mayHaveTakenEffect()) commitInDoubt = true;
             resolve(failure);

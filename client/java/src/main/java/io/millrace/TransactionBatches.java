@@ -24,11 +24,13 @@ final class TransactionBatches {
 
     record Begun(UUID id, List<Segment> parents) {}
 
+    private record Commit(UUID id, long size) {}
+
     private final Controllers controllers;
     private final Key key;
     private final TransactionCalls calls;
     private final Batcher<Key, Begun> begins;
-    private final Batcher<UUID, Optional<MillraceException>> commits;
+    private final Batcher<Commit, Optional<MillraceException>> commits;
     private Begun last = new Begun(new UUID(0, 0), List.of());
     /** Pravega lacks the calls. */
     private boolean isOffered = true;
@@ -55,9 +57,9 @@ final class TransactionBatches {
         });
     }
 
-    CompletableFuture<Boolean> commit(UUID id) {
+    CompletableFuture<Boolean> commit(UUID id, long size) {
         if (!isOffered) return calls.decide("commitTransaction", id);
-        CompletableFuture<Boolean> accepted = commits.add(id).thenApply(refusal -> {
+        CompletableFuture<Boolean> accepted = commits.add(new Commit(id, size)).thenApply(refusal -> {
             if (refusal.isPresent()) throw refusal.get();
             return true;
         });
@@ -111,12 +113,14 @@ final class TransactionBatches {
     }
 
     /** Returns each transaction's refusal, if any. */
-    private CompletableFuture<List<Optional<MillraceException>>> commitAll(List<UUID> ids) {
+    private CompletableFuture<List<Optional<MillraceException>>> commitAll(List<Commit> due) {
+        List<UUID> ids = due.stream().map(Commit::id).toList();
         MessageLite request = Batches.CommitTransactionsRequest.newBuilder()
                 .setScope(key.stream().scope())
                 .setStream(key.stream().stream())
                 .addAllHigh(ids.stream().map(UUID::getMostSignificantBits).toList())
                 .addAllLow(ids.stream().map(UUID::getLeastSignificantBits).toList())
+                .addAllSizes(due.stream().map(Commit::size).toList())
                 .build();
         List<Boolean> verdicts = new ArrayList<>();
         // The call adds to an error whether an unanswered attempt may have taken effect.

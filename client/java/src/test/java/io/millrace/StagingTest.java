@@ -22,7 +22,7 @@ public class StagingTest {
     private final Staging staging = new Staging(1 << 20, List.of(LOW, HIGH), () -> {});
 
     private void write(double key, String text) {
-        staging.write(key, null, 0, text.getBytes(StandardCharsets.UTF_8), failure -> {}, false);
+        staging.write(key, null, 0, text.getBytes(StandardCharsets.UTF_8), 0, failure -> {}, false);
     }
 
     private Staging.Slot slot(Segment segment) {
@@ -83,8 +83,8 @@ public class StagingTest {
     @Test
     public void aMoveThatRunsOutOfMemoryCompletesEachEventOnce() {
         List<String> calls = new ArrayList<>();
-        staging.write(0.1, null, 0, new byte[0], failure -> calls.add("moved"), false);
-        staging.write(0.1, null, 0, new byte[1], failure -> calls.add("left"), false);
+        staging.write(0.1, null, 0, new byte[0], 0, failure -> calls.add("moved"), false);
+        staging.write(0.1, null, 0, new byte[1], 1, failure -> calls.add("left"), false);
         List<Block> blocks = staging.surrender(slot(LOW));
         Block.Sink sink = (key, type, source, offset, length, done) -> {
             if (length > 0) throw new OutOfMemoryError();
@@ -107,8 +107,8 @@ public class StagingTest {
     @Test
     public void aCallbackThatThrowsAffectsNoOtherEvent() {
         List<String> calls = new ArrayList<>();
-        staging.write(0.1, null, 0, new byte[0], failure -> calls.get(0), false);
-        staging.write(0.1, null, 0, new byte[0], failure -> calls.add("second"), false);
+        staging.write(0.1, null, 0, new byte[0], 0, failure -> calls.get(0), false);
+        staging.write(0.1, null, 0, new byte[0], 0, failure -> calls.add("second"), false);
         staging.settle(staging.surrender(slot(LOW)), null);
         assertEquals(List.of("second"), calls);
         assertFalse(staging.hasUnsettled());
@@ -129,7 +129,7 @@ public class StagingTest {
         while (!staging.isFull()) write(0.1, "x".repeat(1000));
         CompletableFuture<Code> outcome = new CompletableFuture<>();
         Thread thread = new Thread(() -> outcome.complete(assertThrows(
-                        MillraceException.class, () -> staging.write(0.1, null, 0, new byte[1], failure -> {}, true))
+                        MillraceException.class, () -> staging.write(0.1, null, 0, new byte[1], 1, failure -> {}, true))
                 .code()));
         thread.start();
         while (thread.isAlive() && thread.getState() != Thread.State.WAITING) Thread.yield();

@@ -39,15 +39,16 @@ final class Formats {
                     partitionStarts(in)));
 
     static final SimpleVersionedSerializer<TransactionCommitter.Prepared> TRANSACTION = new Checked<>(
-            1,
+            2,
             (out, prepared) -> {
                 write(out, prepared.stream());
                 out.writeLong(prepared.id().getMostSignificantBits());
                 out.writeLong(prepared.id().getLeastSignificantBits());
                 out.writeLong(prepared.events());
+                out.writeLong(prepared.size());
             },
-            (in, version) ->
-                    new TransactionCommitter.Prepared(text(in), new UUID(in.getLong(), in.getLong()), in.getLong()));
+            (in, version) -> new TransactionCommitter.Prepared(
+                    text(in), new UUID(in.getLong(), in.getLong()), in.getLong(), version < 2 ? -1 : in.getLong()));
 
     static final SimpleVersionedSerializer<Attempt> WRITER = new Checked<>(
             1,

@@ -142,10 +142,11 @@ final class StreamWriter<T>
         if (transaction == null) return List.of();
         events.close();
         UUID id = transaction.id();
+        long size = transaction.size();
         attempt = attempt.after(id);
         transaction = null;
         events = null;
-        return List.of(new TransactionCommitter.Prepared(stream.toString(), id, written));
+        return List.of(new TransactionCommitter.Prepared(stream.toString(), id, written, size));
     }
 
     @Override

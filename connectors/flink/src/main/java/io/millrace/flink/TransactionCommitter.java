@@ -23,7 +23,7 @@ final class TransactionCommitter implements Committer<TransactionCommitter.Prepa
     private static final Duration VISIBLE_WITHIN = Duration.ofSeconds(20);
 
     /** A transaction whose events are all durable. */
-    record Prepared(String stream, UUID id, long events) {}
+    record Prepared(String stream, UUID id, long events, long size) {}
 
     private final Settings settings;
     private @Nullable MillraceClient client;
@@ -48,7 +48,7 @@ final class TransactionCommitter implements Committer<TransactionCommitter.Prepa
     private Transaction commit(Prepared prepared) {
         StreamName stream = StreamName.parse(prepared.stream);
         try (Transaction resumed = settings.leased(lease -> client.resumeTransaction(stream, prepared.id, lease))) {
-            resumed.commit();
+            resumed.commit(prepared.size);
             return resumed;
         }
     }

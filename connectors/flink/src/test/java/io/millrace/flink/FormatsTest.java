@@ -53,8 +53,13 @@ public class FormatsTest {
         check(
                 Formats.TRANSACTION,
                 1,
-                new TransactionCommitter.Prepared("s/t", new UUID(1, 2), 3),
+                new TransactionCommitter.Prepared("s/t", new UUID(1, 2), 3, -1),
                 "00000003732f74" + "0000000000000001" + "0000000000000002" + "0000000000000003");
+        check(
+                Formats.TRANSACTION,
+                2,
+                new TransactionCommitter.Prepared("s/t", new UUID(1, 2), 3, 4),
+                "00000003732f74" + "0000000000000001" + "0000000000000002" + "0000000000000003" + "0000000000000004");
     }
 
     private static <T> void check(SimpleVersionedSerializer<T> format, int version, T value, String hex)
