@@ -17,6 +17,7 @@
 #   groups          reader groups under scales, joins, and crashes of readers and servers
 #   bookmarks       programs that copy a stream exactly once, alone and in a group, while they and the servers crash
 #   workers         exact states for any keys and producers, while key ranges move and workers and servers crash
+#   backups         a backup under load and failovers restores to one moment, from which programs go on exactly once
 #   merges          merges of segments among truncations, tiering and crashes
 #   tables          table segments through crashes and takeovers, checked for linearizability
 #   table-clients   updates of tables take effect once, although replies are lost and requests arrive late
@@ -39,7 +40,7 @@
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-workloads=(log container owners ledgers bookies own-bookie endtoend cluster kafka timelines losses old-logs past groups bookmarks workers merges tables table-clients late users topics elastic mixed windows queues transactions history mirror tls ledger)
+workloads=(log container owners ledgers bookies own-bookie endtoend cluster kafka timelines losses old-logs past groups bookmarks workers backups merges tables table-clients late users topics elastic mixed windows queues transactions history mirror tls ledger)
 [[ ${1:-} != --list ]] || { say "${workloads[*]}" && exit; }
 count=${1:-2000}
 [[ $count =~ ^[1-9][0-9]*$ ]] || die "seeds.sh: '$count' is not a number of seeds."
@@ -58,6 +59,7 @@ declare -A known=([log]=segmentstore/log/millrace_log_sim_test
     [groups]=tests/endtoend/groups/millrace_sim_groups_test
     [bookmarks]=tests/endtoend/groups/millrace_sim_bookmarks_test
     [workers]=tests/endtoend/groups/millrace_sim_workers_test
+    [backups]=tests/endtoend/groups/millrace_sim_backups_test
     [merges]=segmentstore/container/millrace_container_merges_test
     [tables]=segmentstore/tables/millrace_table_segments_test
     [table-clients]=tests/endtoend/sim/millrace_sim_tables_test

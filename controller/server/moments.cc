@@ -7,6 +7,7 @@
 #include "common/runtime/at_once.h"
 #include "common/runtime/backoff.h"
 #include "common/runtime/mutant.h"
+#include "common/runtime/rare.h"
 #include "controller/store/buckets.h"
 #include "controller/store/paths.h"
 #include "proto/controller/moments.h"
@@ -203,10 +204,14 @@ Task<Result<metadata::ChangeId>> Moments::cut_logs(Attempt& attempt) {
     };
     MR_CO_TRY_VOID(co_await for_each_at_once(runtime_.executor, count, prepare, count));
 
+    const auto linger = [this] {
+        return sleep_for(runtime_.clock, std::chrono::milliseconds{runtime_.random.between(0, 700)});
+    };
     metadata::ChangeId date;
     if (MR_MUTANT("moment.dates_before_hold")) {
         MR_CO_TRY(date, co_await write_once());
     }
+    if (MR_RARE("moment.lingers_before_hold")) co_await linger();
     for (std::size_t container = 0; container < count; ++container) attempt.moment.add_cuts();
     const auto hold = [&](std::size_t container) -> Task<Result<void>> {
         MR_CO_TRY(const auto held, co_await step(container, attempt.id, Step::kHold, in(kHoldTime)));
@@ -219,10 +224,12 @@ Task<Result<metadata::ChangeId>> Moments::cut_logs(Attempt& attempt) {
         co_return ok();
     };
     MR_CO_TRY_VOID(co_await for_each_at_once(runtime_.executor, count, hold, count));
+    if (MR_RARE("moment.lingers_before_date")) co_await linger();
     if (date == metadata::ChangeId{}) {
         MR_CO_TRY(date, co_await write_once());
     }
     attempt.moment.set_taken_ms(runtime_.clock.wall_now().time_since_epoch().count());
+    if (MR_RARE("moment.lingers_before_release")) co_await linger();
 
     // The same owner has shown nothing since its hold, so the cut was its state at the date.
     const auto release = [&](std::size_t container) -> Task<Result<void>> {

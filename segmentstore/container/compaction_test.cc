@@ -407,6 +407,84 @@ TEST_F(CompactionTest, ALostObjectIsNamedAndStopsNothingElse) {
     EXPECT_EQ(read_all(0, "kept").size(), 96u);
 }
 
+TEST_F(CompactionTest, AHoldShowsNothingUntilItsReleaseOrItsEnd) {
+    create();
+    for (const std::uint64_t moment : {1, 2}) {
+        EXPECT_FALSE(container->hold_commits(moment).ok()) << "it was not prepared";
+        ASSERT_TRUE(container->prepare_moment(moment).ok());
+        const MomentCut cut = container->hold_commits(moment).value();
+        write(kName, "held");
+        world.run_for(Container::kHoldMax - 1ms);
+        EXPECT_EQ(container->committed(), cut.lsn);
+        EXPECT_GT(log->next(), cut.end) << "the log does not pause";
+        if (moment == 2) world.run_for(2ms);
+        const MomentCut shown = world.run([&] { return container->release_commits(moment); }).value();
+        EXPECT_EQ(shown.lsn == cut.lsn, moment == 1);
+        EXPECT_EQ(container->committed(), container->admitted());
+        EXPECT_FALSE(container->hold_commits(moment).ok()) << "a late copy of the request holds nothing";
+    }
+}
+
+TEST_F(CompactionTest, AReleaseWaitsForTheProofOfOwnership) {
+    close();
+    disk.exclusive = false;
+    ASSERT_TRUE(open().ok());
+    const auto answers_without_proof = [this] {
+        log->set_unavailable(true);
+        bool has_answered = false;
+        world.spawn([&]() -> Task<void> { has_answered = (co_await container->release_commits(1)).ok(); });
+        const bool is_early = world.run_until([&] { return has_answered; }, 5s);
+        log->set_unavailable(false);
+        EXPECT_TRUE(world.run_until([&] { return has_answered; }, 1min));
+        return is_early;
+    };
+    EXPECT_FALSE(answers_without_proof());
+    const sim::ScopedMutant mutant{"moment.no_proof"};
+    EXPECT_TRUE(answers_without_proof());
+}
+
+TEST_F(CompactionTest, APinKeepsDeletedEventsUntilItEndsOrAnErasureComes) {
+    const auto pin_and_delete = [this](std::uint64_t moment) {
+        write(kName, "secret");
+        end_window();
+        ASSERT_TRUE(container->prepare_moment(moment).ok());
+        const MomentCut cut = container->hold_commits(moment).value();
+        ASSERT_TRUE(world.run([&] { return container->read_tail(moment, cut.first, cut.end); }).ok());
+        ASSERT_EQ(container->remove(kName).status, Status::kOk);
+        end_window();
+        world.run_for(1min);
+        EXPECT_TRUE(storage_has("secret"));
+        for (const ObjectId id : decode_anchor(cut.data.view())->objects())
+            EXPECT_TRUE(storage.objects().contains(tiering::object_name(container->id(), id)));
+    };
+    const auto is_erased_within = [this](std::chrono::nanoseconds time) {
+        return world.run_until([this] { return !storage_has("secret"); }, time);
+    };
+    pin_and_delete(1);
+    container->end_moment(1);
+    EXPECT_TRUE(is_erased_within(1s));
+    pin_and_delete(2);
+    EXPECT_TRUE(is_erased_within(options.tiering.grace));
+    pin_and_delete(3);
+    container->erase_now();
+    EXPECT_TRUE(is_erased_within(1min));
+    const sim::ScopedMutant mutant{"moment.pin_outlasts_erasure"};
+    pin_and_delete(4);
+    container->erase_now();
+    EXPECT_FALSE(is_erased_within(1min));
+}
+
+TEST_F(CompactionTest, SnapshotsWaitForATailOnlyForAWhile) {
+    write(kName, "event");
+    ASSERT_TRUE(container->prepare_moment(1).ok());
+    ASSERT_TRUE(commits(container->admitted()));
+    const Ticket ticket = container->flush();
+    world.run_for(tiering::Pins::kPauseMax - 1s);
+    EXPECT_EQ(container->counts().snapshots, 0u);
+    world.run_for(2s);
+    EXPECT_EQ(container->missing(ticket), "");
+}
+
 TEST_F(CompactionTest, TheIntactExtentsOfADamagedObjectAreSaved) {
     for (const char* name : {"damaged", "deleted", "intact"}) write(name, std::string{name} + " event");
     end_window();

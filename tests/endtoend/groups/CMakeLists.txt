@@ -9,4 +9,6 @@ millrace_test(sim_bookmarks SOURCES bookmark_chaos_test.cc bookmark_steps_test.c
 millrace_test(sim_workers SOURCES bookmark_world.cc group_world.cc state_test.cc workers_chaos_test.cc workers_world.cc
     timers_test.cc traffic_test.cc
   USES sim_cluster sim telemetry SANITIZER none COST 30)
+millrace_test(sim_backups SOURCES backup_test.cc bookmark_world.cc group_world.cc workers_world.cc
+  USES recovery sim_cluster sim telemetry SANITIZER none COST 30)
 millrace_test(group_threads SOURCES threads_test.cc USES client local_cluster SANITIZER none)

@@ -216,6 +216,16 @@ Task<Result<void>> WorkersWorld::write_events(std::vector<std::string> keys, Pro
     co_return co_await writer.flush(writer.staging().begin_flush());
 }
 
+std::size_t WorkersWorld::recount() {
+    for (auto& [key, counts] : produced_) counts.clear();
+    const std::vector<std::string> events = must(payloads_of(operator_process.core, kFirst));
+    for (const std::string& event : events) {
+        const Line line = Line::parse(event);
+        ++produced_[line.key][line.producer];
+    }
+    return events.size();
+}
+
 void WorkersWorld::forget_last(const std::string& key, Producer producer) { --produced_.at(key).at(producer); }
 
 // ---- Workers ----

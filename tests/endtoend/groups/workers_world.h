@@ -130,6 +130,8 @@ public:
     // The handler is not to get the producer's last event of this key.
     void forget_last(const std::string& key, Producer producer = Producer::kByKey);
     void forget(const std::string& key) { produced_.erase(key); }
+    // Expects only the events that kFirst still has after a restore, and returns their number.
+    std::size_t recount();
     std::size_t outputs();
     // Counts the table's rows, except for slots.
     std::size_t stored_rows();

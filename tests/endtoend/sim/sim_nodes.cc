@@ -13,6 +13,7 @@
 #include "common/cluster/records.h"
 #include "common/keyvalue/testing/fake_engine.h"
 #include "common/model/segment_name.h"
+#include "common/sim/sim_disk_image.h"
 #include "controller/users/follower.h"
 #include "proto/controller/methods.h"
 #include "proto/controller/queue_calls.h"
@@ -171,6 +172,23 @@ SimNodes::Image SimNodes::image() const {
     for (const Machine& machine : machines_) image.disks.push_back(machine.host->disk().image());
     for (const std::string& path : ensemble_.paths()) image.tree[path] = *ensemble_.peek(path);
     return image;
+}
+
+void SimNodes::start_over(const Image& image, storage::SharedStorage::Objects objects) {
+    for (std::uint32_t node = 1; node <= size(); ++node) kill(node, sim::Death::kPowerCut);
+    MR_CHECK(world_.run_until([this] { return tasks_ == 1; }, 10min));
+    world_.run_for(kSessionTimeout + 1s);
+    for (Machine& machine : machines_) machine.host->disk().load({});
+    storage_.go_back_to(std::move(objects));
+    whole_logs_.reset();
+    world_.run([&]() -> Task<void> {
+        std::vector<std::string> paths = ensemble_.paths();
+        std::erase_if(paths, [](const std::string& path) { return !path.starts_with("/c"); });
+        std::ranges::sort(paths, std::greater{});
+        for (const std::string& path : paths) MR_CHECK((co_await zookeeper().remove(path)).ok());
+        co_await load_tree(image);
+    });
+    start();
 }
 
 // The sessions of the original end in the copy, and their nodes with them.

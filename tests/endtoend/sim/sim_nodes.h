@@ -136,6 +136,8 @@ public:
     std::uint64_t storage_changes() const { return storage_changes_; }
     const std::vector<std::string>& refusals() const { return refusals_; }
     Image image() const;
+    // Replaces the cluster with the one that a restore has made: new disks, this tree and these objects.
+    void start_over(const Image& image, storage::SharedStorage::Objects objects);
     // A session for the test itself.
     metadata::MetadataStore& zookeeper();
     metadata::SimulatedEnsemble& ensemble() { return ensemble_; }
