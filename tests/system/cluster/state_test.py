@@ -9,8 +9,8 @@ import struct
 import subprocess
 import unittest
 
-from lib import ROOT
-from lib.harness import PATIENCE_S, spawn, wait_for
+from lib import ROOT, SCALE
+from lib.harness import PATIENCE_S, run, spawn, wait_for
 from lib.kafka import KafkaCase, java, kcat
 from lib.nodes import needs_zookeeper
 from lib.state_workers import APPLIED, APPLYING, DECIDED, RECOVERING, STAGED, STAGING, WORKER, line_of, wrong_keys
@@ -131,9 +131,7 @@ class ProducersTest(WorkersCase):
         self.assertEqual(sorted(map(int, self.cli("read", "s/results").split())), list(range(1, next(numbers))))
 
 
-class CommitsTest(WorkersCase):
-    """Aims a fault at each step of a commit, and splits or merges the stream after each fault."""
-
+class LoadedCase(WorkersCase):
     def setUp(self):
         super().setUp()
         self.cli("stream", "create", "s/events", "--segments", "3")
@@ -171,6 +169,10 @@ class CommitsTest(WorkersCase):
         self.assertEqual(wrong_keys(self.cli, self.feeder.written), [])
         print(f"{self.feeder.written} events, {self.started} workers")
 
+
+class CommitsTest(LoadedCase):
+    """Aims a fault at each step of a commit, and splits or merges the stream after each fault."""
+
     def test_states_and_output_are_exact(self):
         for step in STEPS:
             self.take_over(self.strike(signal.SIGKILL, step))
@@ -199,6 +201,44 @@ class CommitsTest(WorkersCase):
         self.workers.pop(0).finish()
         self.wait_for_progress()
         self.check()
+
+
+class RestoresTest(LoadedCase):
+    def test_workers_continue_from_each_backup(self):
+        backup, old = self.path("backup"), self.nodes
+        numbers = range(1, 2 * SCALE + 1)
+        self.fill_group()
+        for number in numbers:
+            self.wait_for_progress()
+            self.scale()
+            # Every second backup begins in a failover.
+            victim = number % 3 + 1 if number % 2 == 0 else None
+            if victim:
+                old.kill(victim)
+            self.done(old.run("backup", backup, "--storage", old.storage, timeout=3 * PATIENCE_S))
+            if victim:
+                old.start(victim)
+        self.check()
+        for node in old.nodes:
+            old.kill(node)
+
+        for number in numbers:
+            name = f"restored{number}"
+            target = ("--zookeeper", old.zookeeper.replace("/cluster", f"/{name}"))
+            target += ("--storage", f"file:{self.path(name)}/storage")
+            self.done(run("restore", backup, "--number", str(number), *target))
+            self.nodes = self.kafka_cluster("--containers", "6", name=name, count=2, ensemble=old.ensemble)
+            # Each key has its first events, so the others continue it.
+            kept = {int(line.split()[1]) for line in self.cli("read", "s/events").splitlines()}
+            self.assertTrue(kept)
+            events = max(kept) + 200
+            missing = "\n".join(line_of(n) for n in range(events) if n not in kept)
+            self.done(self.nodes.run("write", "s/events", "--key-field", "1", stdin=missing.encode()))
+            self.workers = []
+            self.fill_group(1)
+            self.finish()
+            self.assertEqual(wrong_keys(self.cli, events), [], name)
+            self.nodes.close()
 
 
 if __name__ == "__main__":

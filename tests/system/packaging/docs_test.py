@@ -141,7 +141,7 @@ class WireTest(unittest.TestCase):
         self.assertGreater(len(requests), 25)
         port = os.path.join("segmentstore", "port")
         headers = "".join(text_of(port, name) for name in os.listdir(os.path.join(ROOT, port)) if name.endswith(".h"))
-        served = set(re.findall(r" on\(wire::(\w+) ", headers))
+        served = set(re.findall(r" (?:on|take_step)\(wire::(\w+) ", headers))
         served.update(re.findall(r"wire::(\w+)", text_of("segmentstore", "tables", "request.h")))
         self.assertIn("ReadSegment", served)
         page, not_served = text_of("docs", "protocol", "wire.md").split("\n## Requests that are not served\n")

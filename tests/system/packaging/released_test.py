@@ -188,6 +188,7 @@ class DataTest(DataCase):
             run("admin", "recover", *storage, "--data-dir", f"{old}-new", *(f"--node-dir={one}" for one in disks))
         )
         self.serve(f"{old}-new", *storage)
+        self.cli("cluster", "resume-bookmarks")
 
     def test_backups_are_recovered(self):
         for archive in files_of_releases("standalone.tar.xz") + files_of_releases(CLUSTER_ARCHIVE):
@@ -415,6 +416,8 @@ class BackupsTest(StateCase):
     def check_restores(self, archive, place):
         for number, held in json.loads(Path(archive.replace(".tar.xz", ".json")).read_text()).items():
             server = self.restore(place, "--number", number)
+            # A released backup is not one moment.
+            self.cli("cluster", "resume-bookmarks")
             for command, numbers in held.items():
                 printed = re.findall(rb"\d+", self.cli(*command.split()))
                 self.assertEqual(list(map(int, printed)), list(range(*numbers)), (number, command))

@@ -147,25 +147,44 @@ class StateTest(BackupCase):
         worker.wait_for(lambda: self.attempt("table", "get", "s/states", "k").out == b"%d\n" % state, "the state")
         return worker
 
-    def refusal(self, cause="after a restore or a recovery"):
+    def refusal(self):
         """Returns the commands in the error of a new worker."""
         command = [WORKER, self.controller, "65536"]
         ended = subprocess.run(command, input="", capture_output=True, text=True, timeout=PATIENCE_S, check=False)
         self.assertEqual(ended.returncode, 1, "the worker goes on")
-        self.assertIn(cause, ended.stderr)
+        self.assertIn("after a restore or a recovery", ended.stderr)
         return [shlex.split(words) for words in re.findall("`millrace (.*?)`", ended.stderr.splitlines()[-1])]
 
-    def restore(self):
-        self.cli("restore", self.backup, "--data-dir", self.path("restored"))
-        server = self.server(*SMALL, name="restored")
+    def recover(self):
+        storage = ("--storage", f"file:{self.original.directory}/storage")
+        self.cli("storage", "flush")
+        self.original.terminate()
+        self.assertIn(b"resume-bookmarks", self.cli("admin", "recover", *storage, "--data-dir", self.path("new")))
+        server = self.server(*SMALL, *storage, name="new")
         self.controller = server.controller
         return server
 
-    def test_workers_refuse_restored_states_until_the_user_keeps_them(self):
+    def test_workers_continue_after_a_restore_and_a_snapshot(self):
         worker = self.work(1, 1)
         self.back_up()
+        self.original.take_snapshot(self.path("snapshot"))
         worker.finish()
-        server = self.restore()
+        self.work(2, 33).finish()
+        report = self.cli("restore", self.backup, "--data-dir", self.path("restored"))
+        self.assertIn(b"Everything is as it was", report)
+        Path(self.path("snapshot/restored")).touch()
+        for name in ("restored", "snapshot"):
+            self.controller = self.server(*SMALL, name=name).controller
+            self.work(3, 34).finish()
+            self.assertEqual(self.cli("read", "s/results"), b"k 1 0\nk 3 1\n")
+
+    def test_workers_and_bookmarks_wait_for_the_user_after_a_recovery(self):
+        self.work(1, 1).finish()
+        server = self.recover()
+        read = ("read", "s/events", "--bookmark", "b")
+        self.refused(self.attempt(*read), 1, "resume-bookmarks")
+        self.type("backup.md", "Recover a cluster", "millrace cluster resume-bookmarks")
+        self.assertEqual(self.cli(*read), b"k 1\n")
         self.refusal()
         self.assertIn("after a restore", self.json("group", "describe", "s/g")["workers"]["refusal"])
         _, keep = self.refusal()
@@ -175,10 +194,9 @@ class StateTest(BackupCase):
         server.start()
         self.work(5, 1059).finish()
 
-    def test_workers_refuse_a_restored_group_without_states_until_they_begin_at_the_head(self):
-        # A backup in which the first worker has left only its output looks the same.
-        self.back_up()
-        self.restore()
+    def test_workers_refuse_a_recovered_group_without_states_until_they_begin_at_the_head(self):
+        # A storage in which the first worker has left only its output looks the same.
+        self.recover()
         self.refusal()
         clear, _ = self.refusal()
         self.cli(*clear)
