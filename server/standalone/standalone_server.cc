@@ -105,11 +105,11 @@ Task<Result<void>> StandaloneServer::start() {
             ErrorCode::kInvalidArgument,
             settings_.kafka.port.culprit() + ": the Kafka port needs a controller; run 'millrace standalone'"};
     }
-    if (has_controller()) users_ = security_.stored_users();
     process_.measure(engine_);
     MR_CO_TRY_VOID(co_await process_.lock_data_directory());
     MR_CO_TRY_VOID(co_await refuse_nodes_directory(runtime_.disk, directory));
     MR_CO_TRY_VOID(co_await process_.open_http());
+    if (has_controller()) users_ = security_.stored_users();
     MR_CO_TRY_VOID(co_await security_.protect_directories());
 
     if (parts_ == ServerParts::kAll) {

@@ -169,7 +169,6 @@ Task<Result<void>> NodeServer::serve() {
 }
 
 Task<Result<void>> NodeServer::start() {
-    users_ = security_.stored_users();
     std::optional<NodeIdentity> identity;
     if (settings_.is_store) {
         MR_CO_TRY(identity, co_await open_data_directory());
@@ -182,6 +181,7 @@ Task<Result<void>> NodeServer::start() {
         return node_ && node_->view().state().settings.log == cluster::LogKind::kBuiltIn;
     };
     MR_CO_TRY_VOID(co_await process_.open_http());
+    users_ = security_.stored_users();
 
     MR_CO_TRY_VOID(co_await sessions_.start());
     versions_.emplace(runtime_, zookeeper_.address.servers, zookeeper_.known_addresses);
