@@ -77,7 +77,8 @@ Task<Result<std::optional<WorkerReset>>> review_states(Review& review, GroupName
 Task<Result<bool>> erase_state(Review& review, GroupName group, std::string key, std::string subject) {
     MR_CO_TRY_VOID(co_await review.begin("erase " + subject + " of group " + group.to_string()));
     client::group::GroupAdmin admin{review.client};
-    if (!review.is_preview()) co_return co_await admin.erase_key(std::move(group), std::move(key));
+    MR_CO_TRY(const bool erased, co_await admin.erase_key(group, key));
+    if (!review.is_preview()) co_return erased;
     MR_CO_TRY(const GroupDescription now, co_await admin.describe(group));
     if (table_of(now).empty())
         co_return Error{ErrorCode::kFailedPrecondition, "group " + group.to_string() + " has no table of states"};
