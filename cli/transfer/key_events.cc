@@ -20,7 +20,7 @@ public:
 
     Result<void> plan(std::optional<SegmentId> segment, const ReaderOptions& span) {
         MR_TRY(const Position tail, client_.streams().tail(stream_));
-        if (!span.until) follow_from_ = tail;
+        if (!span.until) rest_ = ReaderOptions{.position = tail};
         const auto from = span.from == ReaderOptions::From::kTail ? tail : span.position;
         MR_TRY(const auto ranges, client_.batch_ranges(stream_, {from, span.until.value_or(tail)}));
         if (key_) MR_TRY_VOID(place_key());
@@ -30,6 +30,11 @@ public:
             MR_TRY(const KeyRange keys, may_pass ? keys_of(range.segment) : KeyRange{});
             if (!may_pass || std::ranges::any_of(positions_, [&](double at) { return keys.contains(at); }))
                 ranges_.push_back(range);
+        }
+        // A reader for each of a wide topic's partitions would take longer than the search.
+        if (!segment && ranges_.size() == ranges.size()) {
+            ranges_.clear();
+            rest_ = ReaderOptions{.position = from, .until = span.until};
         }
         if (!segment || !ranges_.empty()) return ok();
         MR_TRY_VOID(keys_of(*segment));
@@ -41,8 +46,8 @@ public:
     Result<Next> next(std::chrono::milliseconds timeout) override {
         if (!reader_ && next_range_ < ranges_.size()) {
             MR_TRY(reader_, open(client::batch_reader_options(ranges_[next_range_++]), client::ReadKeys::kNamed));
-        } else if (!reader_ && follow_from_) {
-            MR_TRY(reader_, open({.position = std::exchange(follow_from_, std::nullopt)}, client::ReadKeys::kAll));
+        } else if (!reader_ && rest_) {
+            MR_TRY(reader_, open(*std::exchange(rest_, std::nullopt), client::ReadKeys::kAll));
         }
         if (!reader_) return Next{Outcome::kEndOfStream, {}};
         // The caller must get a turn now and then, to notice a signal.
@@ -124,7 +129,7 @@ private:
     std::map<SegmentId, KeyRange> keys_;
     std::vector<BatchRange> ranges_;
     std::size_t next_range_ = 0;
-    std::optional<Position> follow_from_;
+    std::optional<ReaderOptions> rest_;  // of all segments, behind the ranges
     std::unique_ptr<EventReader> reader_;
     bool has_remarked_ = false;
 };
