@@ -22,6 +22,8 @@ namespace millrace::server::events {
 namespace {
 
 constexpr std::size_t kWindowBytesMin = 4 * 1024;
+// The reply to a filtered read is mostly empty, so short reads would make requests the larger part of the traffic.
+constexpr std::size_t kFilteredWindowBytesMin = 32 * 1024;
 // A store may send this much for a short read of records.
 constexpr std::size_t kWindowExcessBytes = 20 * 1024;
 constexpr std::size_t kLooksAtOnce = 64;
@@ -313,7 +315,8 @@ std::vector<SegmentId> Cursor::take_round(std::size_t segments_max) {
 
 Task<Result<std::vector<StoredEvent>>> Cursor::peek(std::size_t events_max, std::size_t bytes_max) {
     if (failed_) co_return *failed_;
-    const std::vector<SegmentId> round = take_round(std::min(events_max, bytes_max / kWindowBytesMin));
+    const std::size_t window = filter ? std::min(bytes_max, kFilteredWindowBytesMin) : kWindowBytesMin;
+    const std::vector<SegmentId> round = take_round(std::min(events_max, bytes_max / window));
     std::vector<std::vector<StoredEvent>> found(round.size());
     const auto read_one = [&](std::size_t i) -> Task<Result<void>> {
         MR_CO_TRY(found[i], co_await read(round[i], (events_max - 1) / round.size() + 1, bytes_max / round.size()));
