@@ -161,17 +161,24 @@ class OurRecordsTest(KafkaCase):
                 return [follower.event() for _ in range(20)]
 
         def sent():
-            return self.server.metrics()["millrace_segmentstore_sent_bytes_total"]
+            """The metric follows with a delay, so this waits until it shows a later reply."""
+            name = "millrace_segmentstore_sent_bytes_total"
+            earlier = self.server.metrics()[name]
+            topic.segments()
+            wait_for(lambda: self.server.metrics()[name] > earlier, name, pause_s=0.1)
+            return self.server.metrics()[name]
 
+        totals = [sent()]
         for search in (
             lambda: self.read("orders", "--key", "7"),
             lambda: topic.events(key="7", limit=3),
             lambda: self.backwards(topic, key="7"),
             followed,
         ):
-            before = sent()
             self.assertEqual(list(map(from_ours, search())), records[7::1000])
-            self.assertLess(sent() - before, sum(len(record[1]) for record in records) / 100)
+            totals.append(sent())
+            self.assertGreater(totals[-1] - totals[-2], sum(len(record[1]) for record in records[7::1000]))
+            self.assertLess(totals[-1] - totals[-2], sum(len(record[1]) for record in records) / 100)
 
     def test_a_topic_refuses_an_event_that_leaves_no_room_for_its_key(self):
         topic = self.topic("full")
