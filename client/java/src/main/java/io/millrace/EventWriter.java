@@ -204,7 +204,8 @@ public final class EventWriter implements AutoCloseable {
         stage(key, null, RecordFrames.TYPE, frame, record.value() == null ? 0 : record.value().length, callback);
     }
 
-    private void stage(double key, @Nullable Object keptKey, int type, byte[] payload, int valueBytes, Callback callback) {
+    private void stage(
+            double key, @Nullable Object keptKey, int type, byte[] payload, int valueBytes, Callback callback) {
         if (callback == null) throw MillraceException.invalid("an event's callback is null");
         if (payload.length > Event.MAX_BYTES) {
             throw MillraceException.invalid("an event has " + payload.length + " bytes; the limit is 1 GiB");
