@@ -169,7 +169,7 @@ class StateTest(BackupCase):
         self.back_up()
         self.original.take_snapshot(self.path("snapshot"))
         worker.finish()
-        self.work(2, 33).finish()
+        self.work(4, 35).finish()
         report = self.cli("restore", self.backup, "--data-dir", self.path("restored"))
         self.assertIn(b"Everything is as it was", report)
         Path(self.path("snapshot/restored")).touch()
