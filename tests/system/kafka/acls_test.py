@@ -60,7 +60,7 @@ def requests_of(seed):
             ask.metadata(name),
             ask.describe_configs(name, "retention.ms"),
             ask.delete_records(name, 0),
-            ask.create_topics(ask.topic(f"{name}new"), validateOnly=True),
+            ask.create_topics(ask.topic(f"{name}new"), version=4, validateOnly=True),
             ("CreatePartitions", 3, {"topics": wider, "timeoutMs": 30_000, "validateOnly": True}),
             ("IncrementalAlterConfigs", 1, {"resources": [setting], "validateOnly": True}),
         ):

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from lib.harness import run, wait_for
 from lib.nodes import needs_zookeeper
-from lib.raw_calls import OK, UNAUTHENTICATED
+from lib.raw_calls import OK, UNAUTHENTICATED, UNAVAILABLE
 from lib.rest_client import Rest
 from lib.secure import Secrets, SecureNodes, SecureTest, basic, owner_of, secure_server, write_private
 
@@ -23,10 +23,10 @@ class StoredCase(SecureTest):
     def listed(self):
         return {one.pop("user"): one for one in json.loads(self.cli("user", "list", "--output", "json"))}
 
-    def logs_in(self, authorization, controller=None):
+    def logs_in(self, authorization, controller=None, refusal=UNAUTHENTICATED):
         with closing(self.secrets.calls(controller or self.controller)) as connection:
             status = connection.call("listScopes", b"", authorization).status
-        self.assertIn(status, (OK, UNAUTHENTICATED))
+        self.assertIn(status, (OK, refusal))
         return status == OK
 
     def add_to_file(self, *names):
@@ -110,11 +110,11 @@ class StandaloneTest(StoredCase):
         self.done(run("restore", self.path("backup"), "--data-dir", self.path("restored")))
         for name in ("snapshot", "restored"):
             self.start(name)
-            self.assertFalse(self.logs_in(self.secrets.basic("bob")), name)
+            self.assertFalse(self.logs_in(self.secrets.basic("bob"), refusal=UNAVAILABLE), name)
             self.assertIn(SUSPENDED, self.running.get("/health")[1])
         self.running.kill()
         self.running.start()
-        self.assertFalse(self.logs_in(self.secrets.basic("ann")))
+        self.assertFalse(self.logs_in(self.secrets.basic("ann"), refusal=UNAVAILABLE))
         self.cli("user", "remove", "bob")
         self.cli("user", "resume", "--yes")
         self.assertEqual([self.logs_in(self.secrets.basic(name)) for name in ("ann", "bob")], [True, False])
