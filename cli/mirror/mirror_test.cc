@@ -62,7 +62,7 @@ protected:
         ask([&](wire::RequestId request) { return wire::ConditionalBlockEnd{writer, end, end, data, request}; });
     }
     // Kills a mirror after its first append, and finishes the copy.
-    void lose_source_early() {
+    void lose_source_early(int attempts = 5) {
         Process& process = start();
         const auto has_bytes = [this] {
             const auto tail = run(to.tail(kStream));
@@ -72,6 +72,10 @@ protected:
         }
         kill(process);
         finish_without_source();
+        // The whole copy can fall between two slow polls.
+        if (attempts == 1 || must(to.tail(kStream)).offsets != must(from.tail(kStream)).offsets) return;
+        remove_from(to);
+        lose_source_early(attempts - 1);
     }
     double lag_seconds() {
         const std::string page = telemetry::render();
@@ -103,6 +107,7 @@ TEST_F(Mirror, CopyRefusesOtherChangesUntilItIsFinished) {
 
     EXPECT_TRUE(says(finish_without_source(), tail.to_string()));
     must(write(user.to, 1, 10));
+    must(client::ask(user.to.controller, proto::kResumeRetentionMethod, records::ChangeFields{}));
     world.run_for(10min);
     EXPECT_EQ(must(to.head(kStream)), must(to.tail(kStream)));
     EXPECT_TRUE(says(failure_of(start()), "finished earlier"));

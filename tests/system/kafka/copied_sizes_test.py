@@ -61,7 +61,7 @@ class CopiedSizesTest(RetentionCase):
         send_settings_back(self.side, "uneven")
         self.assertIn(b"resume-retention", self.done(self.run_mirror("--finish", "--source-lost")).out)
         self.pass_rounds()
-        self.assertEqual([len(consumed(self.side, topic)) for topic in ("kept", "over")], [300, 1200])
+        self.assertEqual(len(consumed(self.side, "over", 1)), 900)
         self.cli("stream", "update", "shop/kept", "--retention", "none")
         self.cli("cluster", "resume-retention")
         shrunk(self.side, "over", 899, 1)

@@ -297,6 +297,7 @@ class AgeTest(RetentionCase):
         self.controller = target
         self.refused(self.run_mirror("--finish", "--groups", "nobody"), 1, "nothing was finished")
         self.done(self.run_mirror("--finish", "--source-lost", topics="lost"))
+        self.cli("cluster", "resume-retention")
         self.done(self.run_mirror("--finish", "--accept", "retention", topics="finished|converted"))
         for topic in topics:
             self.assertEqual(shrunk(self.side, topic, 1), [b"new"], topic)
@@ -389,6 +390,7 @@ class RealKafkaTest(RetentionCase):
             self.refused(refused, 1, "retention would delete the offsets 0 to 0 of partition 0 of moved")
         self.done(self.run_mirror("--finish", "--accept", "records,retention", topics="expiring"))
         self.done(self.run_mirror("--finish", "--source-lost", topics="moved"))
+        self.cli("cluster", "resume-retention")
         self.assertEqual(shrunk(self.side, "moved", 1), [b"young"])
         write(self.side, "expiring", [b"written here"], timestamp=1000)
         shrunk(kafka, "expiring", 0)

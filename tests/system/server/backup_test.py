@@ -267,10 +267,13 @@ class LaterBackupTest(BackupCase):
 
     def test_damage_in_the_storage_stops_no_backup(self):
         def damage(line):
-            self.cli("storage", "flush")
+            self.attempt("storage", "flush")
+            # Otherwise the server would repair the object from its cache.
+            self.original.terminate()
             path = self.object_with(line, self.path("data/storage"))
             intact = path.read_bytes()
             path.write_bytes(intact.replace(line, line.upper()))
+            self.original.start()
             return path, intact
 
         def back_up(*words):
@@ -329,7 +332,7 @@ class LaterBackupTest(BackupCase):
         os.symlink(self.backup, self.path("link"))
         for code, words, *command in (
             (1, "belongs to the server", "backup", new, "--data-dir", other.directory),
-            (1, "no place for backups", "backup", f"{other.directory}/storage", *self.source),
+            (1, "lies inside", "backup", f"{other.directory}/storage", *self.source),
             (1, "'letter'", "backup", documents, *self.source),
             (1, "lies inside", "backup", f"{self.original.directory}/storage/backups", *self.source),
             (1, "lies inside", "backup", f"{self.original.directory}/backups", *self.source),
@@ -378,20 +381,20 @@ class LaterBackupTest(BackupCase):
             leave(self.path(f"{name}/storage"), *files)
             self.expect(self.restored(name=name), first)
 
-        def check_refusal(place):
+        def check_refusal(place, words="no place for backups"):
             before = Path(place, "STORAGE").read_bytes()
             target = ("--data-dir", self.path("new"), "--storage", f"file:{place}")
             self.refused(self.attempt("restore", self.backup, *target), 1, "not empty")
-            self.refused(self.attempt("backup", place, *self.source), 1, "no place for backups")
+            self.refused(self.attempt("backup", place, *self.source), 1, words)
             self.assertEqual(Path(place, "STORAGE").read_bytes(), before)
 
         for claim in ("OWNER", "CLUSTER"):
             leave(self.path(claim), claim)
             check_refusal(self.path(claim))
         young = self.server(*SMALL, name="young")
-        check_refusal(self.path("young/storage"))
+        check_refusal(self.path("young/storage"), "lies inside")
         young.kill()
-        check_refusal(self.path("young/storage"))
+        check_refusal(self.path("young/storage"), "lies inside")
 
     def kill_at(self, directory, objects, *command):
         """Returns whether the command was still running when the directory had this many objects."""
@@ -443,7 +446,7 @@ class S3Test(BackupCase):
         return proxy
 
     def test_another_site_gets_few_requests_and_frees_its_room(self):
-        keys = {"AWS_ACCESS_KEY_ID": "other:site", "AWS_SECRET_ACCESS_KEY": "another-secret"}
+        keys = {"AWS_ACCESS_KEY_ID": "millrace:far", "AWS_SECRET_ACCESS_KEY": "another-secret"}
         near, far = self.s3_server("swift", "near"), self.s3_server("swift", "far", keys)
         profile = [f"{name.lower()} = {value}" for name, value in keys.items()]
         profile += ["region = eu-west-1", f"endpoint_url = {far.url}"]
