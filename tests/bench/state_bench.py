@@ -212,6 +212,7 @@ class Ours(Run):
         return figures
 
     def timed(self, job: str, inputs: dict[str, list[tuple[int, int]]]) -> float:
+        self.cli("scope", "create", "kafka")
         for topic in inputs:
             self.cli("stream", "create", f"kafka/{topic}", "--partitions", PARTITIONS)
         return super().timed(job, inputs)
