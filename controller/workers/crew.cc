@@ -103,7 +103,7 @@ Result<void> Crew::check_view(const records::WorkerSync& request) const {
     const bool lacks_timers = record.has_timers() && !request.has_timers();
     if (request.has_wanted() || (!lacks_timers && (record.expires_since_ms() == 0 || request.has_expiry())))
         return ok();
-    return Error{ErrorCode::kFailedPrecondition,
+    return Error{ErrorCode::kInvalidArgument,
                  group + " has had a worker with StateOptions::" + (lacks_timers ? "on_timer" : "expire_after") +
                      ", and this one lacks that. To go on without it, stop the others and run `millrace group reset " +
                      name_.to_string() + " --to current --state keep`"};
