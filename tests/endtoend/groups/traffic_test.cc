@@ -30,7 +30,7 @@ struct ReplyCounts {
 // A first backlog gives each worker a range, and the count covers a second one.
 double bytes_fetched_by(int workers, int segments, Producer producer) {
     ReplyCounts counts;
-    WorkersWorld test{{.on_nodes = true, .is_topic = true, .segments = segments, .has_output = false}};
+    WorkersWorld test{{.on_nodes = true, .is_topic = true, .segments = segments}};
     const std::vector<std::string> keys = WorkersWorld::plain_keys(1'000);
     test.must(test.produce(keys, producer, 4));
     for (int i = 0; i < workers; ++i) test.start_worker().work = workers * 2ms;
@@ -50,6 +50,7 @@ TEST(Traffic, EightWorkersFetchLittleMoreThanOne) {
     for (const auto& [segments, producer] : {std::pair{1, Producer::kByKey}, std::pair{3, Producer::kAtRandom}}) {
         const double one = bytes_fetched_by(1, segments, producer);
         const double eight = bytes_fetched_by(8, segments, producer);
+        std::printf("eight workers fetch %.2f times the bytes of one\n", eight / one);
         EXPECT_GE(eight, one);
         EXPECT_LE(eight, 1.5 * one) << segments;
     }
