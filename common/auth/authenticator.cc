@@ -114,8 +114,19 @@ void count_and_log(const Checked& checked, const std::string& peer) {
 }  // namespace
 
 std::string Identity::why_not(Permission permission, std::string_view resource) const {
-    return "user '" + std::string{name()} + "' needs " + std::string{permission_name(permission)} + " on " +
-           std::string{resource} + ", which `" + grant_command(name(), permission, resource) + "` gives";
+    const std::string command = grant_command(name(), permission, resource);
+    const std::string start = "user '" + std::string{name()} + "' needs ";
+    // Readers and writers both describe a stream first, and neither must be sent to the other's grant.
+    if (permission == Permission::kDescribe && command.contains(" --consume ")) {
+        return start + "READ on " + std::string{resource} + " to read it (`" + command +
+               "`), or only APPEND to write (`" + grant_command(name(), Permission::kAppend, resource) + "`)";
+    }
+    std::string text = start + std::string{permission_name(permission)} + " on " + std::string{resource} + ", which `" +
+                       command + "` gives";
+    if (command.ends_with(" --admin")) text += ", with all other rights";
+    if (permission != Permission::kReadUpdate && command.contains(" --group "))
+        text += ", with the right to reset and delete the group";
+    return text;
 }
 
 std::string Identity::why_not_owner(GroupAccess access, std::string_view resource, std::string_view owner,

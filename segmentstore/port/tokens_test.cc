@@ -126,11 +126,12 @@ TEST_P(TokensTest, EveryFrameIsRefusedWithEveryBadToken) {
         }
         EXPECT_EQ(operations(), before);
     }
-    EXPECT_EQ(tested, 26u);
+    EXPECT_EQ(tested, 27u);
 
     for (const FrameRow& row : kFrameRows) {
         const Access access = access_of(row.type);
         if (access.permission == Permission::kNone || access.resource == Resource::kStore) continue;
+        if (row.type == wire::MomentStep::kType) continue;  // only for nodes
         Peer& peer = connect();
         const bool creates = row.type == wire::CreateSegment::kType || row.type == wire::CreateTableSegment::kType;
         const std::string good = creates ? token_for_everything() : token("s", "t", access.permission);

@@ -100,7 +100,8 @@ std::string why_topics_hide(const Caller& caller, const records::KafkaGroup& gro
     const auto may_read = [&](const auto& topic) { return may_read_topic(caller, group.scope(), topic.name()); };
     if (std::ranges::all_of(group.topics(), may_read)) return "";
     return "user '" + std::string{caller.name()} +
-           "' needs READ on every topic of the group, or must name the topics to move";
+           "' needs READ on every topic of the group, or must name the topics to move; `millrace user grant " +
+           std::string{caller.name()} + " --consume " + group.scope() + "/TOPIC` gives it";
 }
 
 audit::Entry entry_for(const Caller& caller, const records::KafkaGroupsRequest& request, std::string detail) {

@@ -196,10 +196,10 @@ Task<Result<QueueCalls::Topics>> QueueCalls::admit(const Caller& caller, WorkerG
     for (const std::string& name : std::set{workers->topics}) {
         // The message must not name the topic.
         if (!may_read_topic(caller, request.scope(), name))
-            co_return refuse_worker(
-                caller, request.group(),
-                "user '" + std::string{caller.name()} +
-                    "' needs READ on every topic of the group, which `millrace user grant --consume` gives");
+            co_return refuse_worker(caller, request.group(),
+                                    "user '" + std::string{caller.name()} +
+                                        "' needs READ on every topic of the group, which `millrace user grant " +
+                                        std::string{caller.name()} + " --consume " + request.scope() + "/TOPIC` gives");
         const Result<TopicHandle> topic = co_await shared_.topics.find(request.scope(), name);
         if (!topic && (topic.error().is(ErrorCode::kNotFound) || topic.error().is(ErrorCode::kInUse))) continue;
         if (!topic) co_return topic.error();

@@ -88,7 +88,7 @@ def routes():
 def frames():
     """The frames that only clients send, except for padding."""
     access = {}
-    source = (ROOT / "segmentstore/port/access.h").read_text()
+    source = re.sub(r"//.*", "", (ROOT / "segmentstore/port/access.h").read_text())
     shorthands = {
         "kReads": "Resource::kSegment, Permission::kRead",
         "kChanges": "Resource::kSegment, Permission::kReadUpdate",

@@ -47,6 +47,8 @@ def least_rules(call):
     rules = [f"{RESOURCES[resource]},{PERMISSIONS[permission]}"]
     if resource == "group" or "with the group" in call.note:
         rules.append(f"{RESOURCES['group']},READ")
+    if call.method.endswith("takeMoment"):
+        rules.append("prn::*,READ")
     if "with the whole scope" in call.note:
         rules.append(owner_of(SCOPE))
     return ";".join(rules)
@@ -433,6 +435,7 @@ class FramesTest(AccessCase):
         self.assert_appends_need_their_set_up(wrong_tokens["orders"])
         self.assert_untouched()
 
+        rows = [row for row in rows if row.name != "MomentStep"]  # which only nodes may send
         for row in sorted(rows, key=lambda row: row.name.startswith(("Seal", "Delete"))):
             with self.subTest(frame=row.name, token="the rightful one"):
                 token = signed(stream_of(row), PERMISSIONS.get(row.permission.lower(), "READ_UPDATE"))
