@@ -113,20 +113,35 @@ void count_and_log(const Checked& checked, const std::string& peer) {
 
 }  // namespace
 
+// A person who logs in only by roles is no user, so a grant must go to a role.
+static std::string_view grantee_of(const Identity& identity) {
+    const bool has_own_rules = !identity.user || std::ranges::contains(identity.user->rules, 0, &Rule::role);
+    return has_own_rules || identity.proof.roles.empty() ? identity.name()
+                                                         : std::string_view{identity.proof.roles.front()};
+}
+
+static std::string remark_on_grantee(const Identity& identity) {
+    return grantee_of(identity) == identity.name() ? "" : "; that holds for everybody with this role";
+}
+
 std::string Identity::why_not(Permission permission, std::string_view resource) const {
-    const std::string command = grant_command(name(), permission, resource);
-    const std::string start = "user '" + std::string{name()} + "' needs ";
+    std::string text = "user '" + std::string{name()} + "' needs " + std::string{permission_name(permission)} + " on " +
+                       std::string{resource};
+    // A grant would undo a deliberate denial, or fail against that of an ACL.
+    if (user && stated_permission(user->rules, resource) == Permission::kNone)
+        return text + ", but a rule with NONE or a Kafka ACL denies it; see `millrace user list`";
+    const std::string command = grant_command(grantee_of(*this), permission, resource);
     // Readers and writers both describe a stream first, and neither must be sent to the other's grant.
     if (permission == Permission::kDescribe && command.contains(" --consume ")) {
-        return start + "READ on " + std::string{resource} + " to read it (`" + command +
-               "`), or only APPEND to write (`" + grant_command(name(), Permission::kAppend, resource) + "`)";
+        text += " to read it (`" + command + "`), or only APPEND to write (`" +
+                grant_command(grantee_of(*this), Permission::kAppend, resource) + "`)";
+    } else {
+        text += ", which `" + command + "` gives";
     }
-    std::string text = start + std::string{permission_name(permission)} + " on " + std::string{resource} + ", which `" +
-                       command + "` gives";
     if (command.ends_with(" --admin")) text += ", with all other rights";
     if (permission != Permission::kReadUpdate && command.contains(" --group "))
         text += ", with the right to reset and delete the group";
-    return text;
+    return text + remark_on_grantee(*this);
 }
 
 std::string Identity::why_not_owner(GroupAccess access, std::string_view resource, std::string_view owner,
@@ -135,7 +150,7 @@ std::string Identity::why_not_owner(GroupAccess access, std::string_view resourc
     if (owner.empty() && (access == GroupAccess::kJoin || changes_its_streams)) return "";
     if (gives_group(user->rules, resource)) return "";
     return "user '" + user->name + "' is not the owner of the group, and so needs `" +
-           grant_command(user->name, Permission::kReadUpdate, resource) + "`";
+           grant_command(grantee_of(*this), Permission::kReadUpdate, resource) + "`" + remark_on_grantee(*this);
 }
 
 class Authenticator::State {

@@ -164,6 +164,21 @@ TEST_F(Matrix, ThePrintedGrantsAllowEachCallUntilTheUserIsRemoved) {
     }
 }
 
+TEST(Refusals, PrintNoGrantThatMisleads) {
+    using testing::HasSubstr;
+    const auto why_not = [](const std::string& rule, Permission permission, std::vector<std::string> roles = {}) {
+        auto user = std::make_shared<auth::User>();
+        user->name = "ann";
+        user->rules = {auth::Rule::parse(rule).value()};
+        user->rules.front().role = roles.empty() ? 0 : 1;
+        const auth::Identity ann{.user = user, .expires = {}, .proof = {.roles = std::move(roles)}};
+        return ann.why_not(permission, "prn::/scope:s/stream:x");
+    };
+    EXPECT_THAT(why_not("prn::/,READ", Permission::kDescribe), HasSubstr("grant ann --append s/x"));
+    EXPECT_THAT(why_not("prn::*,NONE", Permission::kRead), testing::Not(HasSubstr("grant")));
+    EXPECT_THAT(why_not("prn::/,READ", Permission::kRead, {"staff"}), HasSubstr("grant staff --consume s/x"));
+}
+
 TEST_F(Matrix, TenantsStayOutOfOtherScopes) {
     set_user("neighbour", "prn::/scope:t,READ_UPDATE;prn::/scope:t/*,READ_UPDATE");
     set_user("wide", "prn::/scope:*,READ_UPDATE");

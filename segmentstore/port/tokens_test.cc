@@ -134,7 +134,8 @@ TEST_P(TokensTest, EveryFrameIsRefusedWithEveryBadToken) {
         if (row.type == wire::MomentStep::kType) continue;  // only for nodes
         Peer& peer = connect();
         const bool creates = row.type == wire::CreateSegment::kType || row.type == wire::CreateTableSegment::kType;
-        const std::string good = creates ? token_for_everything() : token("s", "t", access.permission);
+        const std::string good =
+            creates ? token_for_everything() : token("s", "t", std::max(access.permission, Permission::kAppend));
         peer.client->connection->send(row.make("s/t/8.#epoch.0", transaction_, good));
         peer.send(wire::DeleteSegment{1, "s/t/8.#epoch.0", token("s", "t")});
         world_.run_for(1s);
