@@ -259,6 +259,10 @@ Task<Result<std::optional<Positions::Position>>> Positions::read_group(Owner gro
     groups::Updates marks;
     groups::keep_mark(logged, marks);
     for (const groups::Update& mark : marks) MR_CO_TRY_VOID(groups::apply_update(kept, mark));
+    // A mirror copies no table. With these marks, workers find that out, and wait for a reset.
+    for (const auto& [name, distance] : logged.distances) {
+        if (name.starts_with("#state") || name.starts_with("#ranges")) kept.distances[name] = distance;
+    }
     Cuts& committed = committed_[{std::string{as_text(state.config.id)}, state.config.generation}];
     for (const auto& [stream, from] : state.config.from) position.cuts[stream];
     for (auto& [segment, offset] : kept.unassigned) {
@@ -351,11 +355,11 @@ Task<Result<void>> Positions::store_group(Owner group, groups::State state) {
             ++config.generation;
         }
         if (present && present->config.generation == config.generation && present->unassigned == state.unassigned &&
-            present->future == state.future && groups::is_marked(*present) == groups::is_marked(state)) {
+            present->future == state.future && present->distances == state.distances) {
             co_return true;
         }
         // first_state() explains the choice. A Start cannot hold a mark either.
-        Bytes snapshot = state.future.empty() && !groups::is_marked(state)
+        Bytes snapshot = state.future.empty() && state.distances.empty()
                              ? groups::encode_update(groups::Start{config, state.unassigned, state.ranges, state.ends})
                              : groups::encode_update(state);
         if (present) co_return co_await log.compact(std::move(snapshot));
