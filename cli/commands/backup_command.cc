@@ -100,6 +100,10 @@ int run_backup(const CommandLine& line, const BackupArguments& arguments) {
     const std::string place =
         arguments.directory.empty() ? arguments.storage : "file:" + arguments.directory + "/storage";
     if (place.empty()) return fail_usage(line, {ErrorCode::kInvalidArgument, "--storage or --data-dir is required"});
+    if (std::error_code ignored;
+        !arguments.directory.empty() &&
+        status(std::filesystem::path{arguments.directory}, ignored).type() == std::filesystem::file_type::not_found)
+        return fail(line, {ErrorCode::kNotFound, "the directory '" + arguments.directory + "' does not exist"});
     if (const auto fit = check_destination(arguments.request.backups, place); !fit) return fail(line, fit.error());
     server::secrets::close_new_files_to_others();
     Result<recovery::BackupResult> result = Error{ErrorCode::kCancelled, "interrupted"};
@@ -125,6 +129,8 @@ int run_backup(const CommandLine& line, const BackupArguments& arguments) {
     }
     if (result->manifest.moment.empty() && result->damage.empty())
         remark(line, "the backup is not one moment, because the servers' upgrade is not finished");
+    if (result->repaired > 0)
+        remark(line, "replaced " + counted(result->repaired, "damaged or missing file") + " of earlier backups");
     for (const std::string& sentence : result->damage) fail(line, {ErrorCode::kCorrupt, sentence});
     return result->damage.empty() ? kDone : kFailed;
 }

@@ -4,7 +4,7 @@
 # that the latter needs. It also backs up and restores that storage.
 millrace_library(recovery
   SOURCES backup.cc backup_manifest.cc backup_pruner.cc container_image.cc
-    copy_keeper.cc export_container.cc image_writer.cc import.cc
+    copy_keeper.cc document_pair.cc export_container.cc image_writer.cc import.cc
     intact_run.cc ledger_chain.cc leftovers.cc lost_extents.cc lost_mark.cc metadata_copies.cc moment.cc
     new_cluster.cc new_server.cc object_copy.cc object_saver.cc
     old_disks.cc old_log.cc old_server.cc ownership.cc recover.cc restore.cc row_reader.cc

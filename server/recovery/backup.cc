@@ -62,12 +62,38 @@ public:
         added.set_had_users(request_.has_users);
         manifest_.metadata.settings += added.SerializeAsString();
         MR_CO_TRY_VOID(co_await pruner_->add_backup(manifest_, saver_->present()));
+        PairCheck pairs{.repairs = true};
+        MR_CO_TRY_VOID(co_await check_older_backups(pairs));
         damage_.insert(saver_->damage().begin(), saver_->damage().end());
         damage_.insert(pruner_->damage().begin(), pruner_->damage().end());
-        co_return BackupResult{std::move(manifest_), saver_->copied_bytes(), pruner_->removed(), std::move(damage_)};
+        co_return BackupResult{std::move(manifest_), saver_->copied_bytes(), pruner_->removed(),
+                               saver_->repaired() + pairs.damaged.size(), std::move(damage_)};
     }
 
 private:
+    // Repairs the manifests and tails of a share of the earlier backups, which includes the previous one.
+    Task<Result<void>> check_older_backups(PairCheck& pairs) {
+        MR_CO_TRY(const std::vector<std::uint64_t> numbers, co_await list_manifests(*target_));
+        for (const std::uint64_t number : numbers) {
+            const bool is_due = request_.verifies_all || (manifest_.number - number) % ObjectSaver::kRunsPerCheck == 1;
+            if (number >= manifest_.number || !is_due) continue;
+            const Result<void> checked = co_await check_documents(number, pairs);
+            if (!checked && checked.error().is(ErrorCode::kCorrupt))
+                damage_.insert("backup " + std::to_string(number) + " is damaged: " + checked.error().detail());
+        }
+        co_return ok();
+    }
+
+    Task<Result<void>> check_documents(std::uint64_t number, PairCheck& pairs) {
+        MR_CO_TRY(const Manifest older, co_await load_manifest(*target_, number, &pairs));
+        if (older.moment.empty()) co_return ok();
+        MR_CO_TRY(const records::Moment moment, decode_moment(older.moment, containers_));
+        const SavedMoment saved{moment, *target_};
+        for (std::uint32_t id = 0; id < containers_; ++id)
+            MR_CO_TRY_VOID(co_await saved.read_tail(ContainerId{id}, &pairs));
+        co_return ok();
+    }
+
     // Begins a manifest with the metadata that the flush has stored.
     Task<Result<void>> flush() {
         MR_CO_TRY(const std::vector<CopyName> before, co_await list_copies(source_));
@@ -326,13 +352,12 @@ private:
 
 Task<Result<BackupResult>> back_up(Runtime runtime, storage::LongTermStorage& source, BackupRequest request) {
     const std::string place = request.backups;
+    const std::string remedy =
+        request.keep == 1 ? "" : ", or run the command with a lower --keep, which first removes older backups";
     BackupRun run{runtime, source, std::move(request)};
     Result<BackupResult> result = co_await run.run();
     if (result || !result.error().is(ErrorCode::kNoSpace)) co_return result;
-    co_return Error{
-        ErrorCode::kNoSpace,
-        "'" + place +
-            "' is full. Give it more room, or run the command with a lower --keep, which first removes older backups"};
+    co_return Error{ErrorCode::kNoSpace, "'" + place + "' is full. Give it more room" + remedy};
 }
 
 }  // namespace millrace::recovery

@@ -26,6 +26,7 @@ struct BackupResult {
     Manifest manifest;
     std::uint64_t copied_bytes = 0;
     std::size_t removed_backups = 0;
+    std::size_t repaired = 0;      // damaged files of the place that the run has replaced
     std::set<std::string> damage;  // sentences; the run has saved all that it could
 };
 

@@ -10,7 +10,6 @@
 #include "common/runtime/fresh_directory.h"
 #include "proto/controller/moments.h"
 #include "segmentstore/storage/open/open_storage.h"
-#include "segmentstore/tiering/index_rebuilder.h"
 
 namespace millrace::recovery {
 
@@ -18,7 +17,6 @@ namespace {
 
 constexpr const char* kManifestsFolder = "backups";
 constexpr const char* kSourceFolder = "backups-of";
-constexpr const char* kSecondCopy = "-copy";
 // A manifest is a copy of the metadata with these further nodes.
 constexpr const char* kGenerationNode = "/backup";
 constexpr std::string_view kObjectNodes = "/backup/";
@@ -151,7 +149,7 @@ Task<Result<std::vector<std::uint64_t>>> list_manifests(storage::LongTermStorage
     MR_CO_TRY(const std::vector<std::string> names, co_await backups.list_documents(kManifestsFolder));
     std::vector<std::uint64_t> numbers;
     for (std::string_view name : names) {
-        if (name.ends_with(kSecondCopy)) name.remove_suffix(std::string_view{kSecondCopy}.size());
+        if (name.ends_with(kSecondCopy)) name.remove_suffix(kSecondCopy.size());
         if (const auto number = parse_number<std::uint64_t>(name)) numbers.push_back(*number);
     }
     std::ranges::sort(numbers);
@@ -159,17 +157,15 @@ Task<Result<std::vector<std::uint64_t>>> list_manifests(storage::LongTermStorage
     co_return numbers;
 }
 
-Task<Result<Manifest>> load_manifest(storage::LongTermStorage& backups, std::uint64_t number) {
-    const auto load = [&](std::string document) -> Task<Result<Manifest>> {
-        MR_CO_TRY(const Bytes bytes, co_await backups.read_document(std::move(document)));
-        co_return decode_manifest(number, bytes);
+Task<Result<Manifest>> load_manifest(storage::LongTermStorage& backups, std::uint64_t number, PairCheck* both) {
+    Manifest manifest;
+    const auto decode = [&](const Bytes& bytes) -> Result<void> {
+        MR_TRY(manifest, decode_manifest(number, bytes));
+        return ok();
     };
-    Result<Manifest> manifest = co_await load(manifest_document(number));
-    if (manifest) co_return manifest;
-    Result<Manifest> second = co_await load(manifest_document(number) + kSecondCopy);
-    // Only the loss of both copies may look like a lost backup, because --keep removes such a one.
-    if (second || (tiering::is_loss(manifest.error()) && !tiering::is_loss(second.error()))) co_return second;
-    co_return std::move(manifest).error().while_doing("the manifest of backup " + std::to_string(number));
+    const Result<Bytes> read = co_await read_pair(backups, manifest_document(number), decode, both);
+    if (read) co_return manifest;
+    co_return Error{read.error()}.while_doing("the manifest of backup " + std::to_string(number));
 }
 
 Task<Result<void>> store_manifest(storage::LongTermStorage& backups, Manifest manifest) {
@@ -181,13 +177,11 @@ Task<Result<void>> store_manifest(storage::LongTermStorage& backups, Manifest ma
         nodes[std::string{kMomentNodes} + hex_digits(at, 8)].value =
             manifest.moment.substr(at, metadata::kMaxValueBytes);
     const Bytes bytes{controller::backup::encode_copy(manifest.metadata)};
-    MR_CO_TRY_VOID(co_await backups.create_document(manifest_document(manifest.number), bytes));
-    co_return co_await backups.create_document(manifest_document(manifest.number) + kSecondCopy, bytes);
+    co_return co_await create_pair(backups, manifest_document(manifest.number), bytes);
 }
 
 Task<Result<void>> remove_manifest(storage::LongTermStorage& backups, std::uint64_t number) {
-    MR_CO_TRY_VOID(co_await backups.remove_document(manifest_document(number) + kSecondCopy));
-    co_return co_await backups.remove_document(manifest_document(number));
+    return remove_pair(backups, manifest_document(number));
 }
 
 }  // namespace millrace::recovery

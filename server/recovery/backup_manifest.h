@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "server/recovery/document_pair.h"
 #include "server/recovery/metadata_copies.h"
 
 namespace millrace::recovery {
@@ -44,7 +45,8 @@ Task<Result<std::unique_ptr<storage::LongTermStorage>>> open_backups(Runtime run
 // Oldest first.
 Task<Result<std::vector<std::uint64_t>>> list_manifests(storage::LongTermStorage& backups);
 // One intact copy is enough. kNotFound, kCorrupt, kUnsupported.
-Task<Result<Manifest>> load_manifest(storage::LongTermStorage& backups, std::uint64_t number);
+Task<Result<Manifest>> load_manifest(storage::LongTermStorage& backups, std::uint64_t number,
+                                     PairCheck* both = nullptr);
 // kAlreadyExists: another run has taken the number.
 Task<Result<void>> store_manifest(storage::LongTermStorage& backups, Manifest manifest);
 Task<Result<void>> remove_manifest(storage::LongTermStorage& backups, std::uint64_t number);

@@ -95,7 +95,7 @@ Task<Result<void>> save_tail(const ControllerCall& call, records::Moment& moment
         const Bytes part = encode_tail_part(name, as_bytes(page.data()));
         MR_CO_TRY(const std::vector<Bytes> entries, decode_tail_part(name, part));
         cut.set_parts(cut.parts() + 1);
-        MR_CO_TRY_VOID(co_await backups.create_document(name, part));
+        MR_CO_TRY_VOID(co_await create_pair(backups, name, part));
         request.set_first(request.first() + entries.size());
     } while (request.first() < cut.end());
     co_return ok();
@@ -123,18 +123,22 @@ std::string tails_prefix(std::uint64_t moment) { return hex_digits(moment, 16); 
 Task<Result<void>> remove_tails(storage::LongTermStorage& backups, const records::Moment& moment) {
     for (std::uint32_t number = 0; std::cmp_less(number, moment.cuts_size()); ++number) {
         for (std::uint32_t part = 0; part < cut_of(moment, ContainerId{number}).parts(); ++part)
-            MR_CO_TRY_VOID(co_await backups.remove_document(tail_document(moment, ContainerId{number}, part)));
+            MR_CO_TRY_VOID(co_await remove_pair(backups, tail_document(moment, ContainerId{number}, part)));
     }
     co_return ok();
 }
 
-Task<Result<std::vector<Bytes>>> SavedMoment::read_tail(ContainerId id) const {
+Task<Result<std::vector<Bytes>>> SavedMoment::read_tail(ContainerId id, PairCheck* both) const {
     const records::Moment::Cut& cut = cut_of(moment, id);
     std::vector<Bytes> tail;
     for (std::uint32_t part = 0; part < cut.parts(); ++part) {
         const std::string name = tail_document(moment, id, part);
-        MR_CO_TRY(const Bytes bytes, co_await backups.read_document(name));
-        MR_CO_TRY(const std::vector<Bytes> entries, decode_tail_part(name, bytes));
+        std::vector<Bytes> entries;
+        const auto decode = [&](const Bytes& bytes) -> Result<void> {
+            MR_TRY(entries, decode_tail_part(name, bytes));
+            return ok();
+        };
+        MR_CO_TRY_VOID(co_await read_pair(backups, name, decode, both));
         tail.insert(tail.end(), entries.begin(), entries.end());
     }
     if (cut.first() + tail.size() == cut.end()) co_return tail;

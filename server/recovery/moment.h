@@ -12,6 +12,7 @@
 #include "proto/records/moments.pb.h"
 #include "segmentstore/container/container.h"
 #include "segmentstore/storage/long_term_storage.h"
+#include "server/recovery/document_pair.h"
 
 namespace millrace::recovery {
 
@@ -40,7 +41,7 @@ struct SavedMoment {
     storage::LongTermStorage& backups;
 
     // kCorrupt, kNotFound.
-    Task<Result<std::vector<Bytes>>> read_tail(ContainerId id) const;
+    Task<Result<std::vector<Bytes>>> read_tail(ContainerId id, PairCheck* both = nullptr) const;
     // Calls `use` with the container as it was at the moment. It only reads `objects`, and has the tail in memory.
     Task<Result<void>> visit(Runtime runtime, ContainerId id, storage::ObjectStorage& objects,
                              std::function<Task<Result<void>>(container::Container&)> use) const;

@@ -102,6 +102,7 @@ Task<Result<void>> ObjectSaver::save(storage::ObjectName name, bool may_trust) {
     MR_CO_TRY(const CopiedObject copied, co_await copy_object(source_, target_, name, !has_copy));
     if (copied.bytes > 0) present_.insert(name);
     copied_bytes_ += copied.bytes;
+    if (copied.source && (has_copy || previous_.objects.contains(name))) ++repaired_;
     if (!copied.source) {
         const Error& error = copied.source.error();
         const bool is_gone = error.is(ErrorCode::kNotFound);

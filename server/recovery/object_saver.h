@@ -43,6 +43,7 @@ public:
     const std::set<storage::ObjectName>& present() const { return present_; }
     const std::set<std::string>& damage() const { return damage_; }
     std::uint64_t copied_bytes() const { return copied_bytes_; }
+    std::size_t repaired() const { return repaired_; }
 
 private:
     // Returns the size of the copy in the target, or 0 if it is not known to be intact.
@@ -57,6 +58,7 @@ private:
     std::set<storage::ObjectName> missed_;
     std::set<std::string> damage_;
     std::uint64_t copied_bytes_ = 0;
+    std::size_t repaired_ = 0;
 };
 
 }  // namespace millrace::recovery

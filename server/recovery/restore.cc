@@ -34,11 +34,18 @@ public:
             co_return ok();
         }));
         MR_CO_TRY_VOID(co_await check_tails());
-        co_return std::move(manifest_);
+        if (pairs_.damaged.empty()) co_return std::move(manifest_);
+        co_return Error{ErrorCode::kCorrupt,
+                        "backup " + std::to_string(manifest_.number) + " restores whole, but meta/" +
+                            pairs_.damaged.front() +
+                            " is damaged. 'millrace backup --verify' repairs it from its other copy"};
     }
 
     Task<Result<void>> restore(metadata::MetadataStore* session) {
         MR_CO_TRY_VOID(co_await open_backup());
+        for (const auto& [name, size] : manifest_.objects) {
+            if (size == 0) MR_CO_TRY_VOID(judge(Error{ErrorCode::kCorrupt, "it lacks object " + name.to_string()}));
+        }
         MR_CO_TRY_VOID(co_await open_target(session, false));
         MR_CO_TRY(const std::vector<CopyName> copies, co_await list_copies(*target_));
         MR_CO_TRY_VOID(co_await check_tails());
@@ -61,7 +68,7 @@ private:
         MR_CO_TRY(backups_, co_await open_backups(runtime_, request_.backups));
         MR_CO_TRY(const std::vector<std::uint64_t> numbers, co_await list_manifests(*backups_));
         const std::uint64_t number = request_.number == 0 && !numbers.empty() ? numbers.back() : request_.number;
-        Result<Manifest> manifest = co_await load_manifest(*backups_, number);
+        Result<Manifest> manifest = co_await load_manifest(*backups_, number, &pairs_);
         if (!manifest && is_damage(manifest.error()))
             co_return Error{manifest.error().code(), manifest.error().detail() + ". --list shows the other backups"};
         MR_CO_TRY(manifest_, std::move(manifest));
@@ -140,7 +147,7 @@ private:
     Task<Result<void>> check_tails() {
         const SavedMoment saved{moment_, *backups_};
         for (std::uint32_t number = 0; std::cmp_less(number, moment_.cuts_size()); ++number) {
-            const Result<std::vector<Bytes>> tail = co_await saved.read_tail(ContainerId{number});
+            const Result<std::vector<Bytes>> tail = co_await saved.read_tail(ContainerId{number}, &pairs_);
             if (!tail) MR_CO_TRY_VOID(judge(tail.error()));
         }
         co_return ok();
@@ -150,9 +157,11 @@ private:
         if (result || !is_damage(result.error())) return result;
         has_damage_ = true;
         if (request_.allows_damage) return ok();
-        return Error{ErrorCode::kCorrupt, "backup " + std::to_string(manifest_.number) +
-                                              " is damaged: " + result.error().detail() +
-                                              ". Choose another with --number, or restore with --allow-damage"};
+        return Error{
+            ErrorCode::kCorrupt,
+            "backup " + std::to_string(manifest_.number) + " is damaged: " + result.error().detail() +
+                ". Restore it with --allow-damage, or choose another with --number" +
+                (target_ ? " and a new target, because this run has begun to fill '" + target_->place() + "'" : "")};
     }
 
     Task<Result<void>> copy(storage::ObjectName name) {
@@ -170,6 +179,7 @@ private:
     std::unique_ptr<storage::LongTermStorage> backups_;
     std::unique_ptr<storage::LongTermStorage> target_;
     Manifest manifest_;
+    PairCheck pairs_;
     records::Moment moment_;
     bool has_damage_ = false;
     std::string note_;  // its name in the target

@@ -147,12 +147,12 @@ class StateTest(BackupCase):
         worker.wait_for(lambda: self.attempt("table", "get", "s/states", "k").out == b"%d\n" % state, "the state")
         return worker
 
-    def refusal(self):
+    def refusal(self, cause="after a restore or a recovery"):
         """Returns the commands in the error of a new worker."""
         command = [WORKER, self.controller, "65536"]
         ended = subprocess.run(command, input="", capture_output=True, text=True, timeout=PATIENCE_S, check=False)
         self.assertEqual(ended.returncode, 1, "the worker goes on")
-        self.assertIn("after a restore or a recovery", ended.stderr)
+        self.assertIn(cause, ended.stderr)
         return [shlex.split(words) for words in re.findall("`millrace (.*?)`", ended.stderr.splitlines()[-1])]
 
     def recover(self):
@@ -202,6 +202,15 @@ class StateTest(BackupCase):
         self.cli(*clear)
         self.work(1, 1).finish()
 
+    def test_workers_refuse_to_go_on_without_their_states_at_a_second_site(self):
+        self.work(1, 1).finish()
+        first = self.controller
+        self.controller = self.server(*SMALL, name="second").controller
+        self.cli("mirror", "--from", first, "--streams", "s/*", "--finish", "--accept", "tables")
+        clear, *_ = self.refusal("has lost the states")
+        self.cli(*clear)
+        self.work(3, 34).finish()
+
 
 class LaterBackupTest(BackupCase):
     def numbers_listed(self):
@@ -227,9 +236,7 @@ class LaterBackupTest(BackupCase):
         self.assertEqual(self.numbers_listed(), [3, 4])
         self.cli("restore", self.backup, "--dry-run", "--number", "3")
         self.refused(self.attempt("restore", self.backup, "--dry-run", "--number", "2"), 1, "--list")
-        Path(self.backup, "meta/backups/3").unlink()
         for copy in ("4", "4-copy"):
-            self.cli("restore", self.backup, "--dry-run", "--number", "4")
             Path(self.backup, "meta/backups", copy).write_bytes(b"damaged")
         self.refused(self.attempt("backup", self.backup, *self.source, "--keep", "2"), 1, "That backup is lost")
         self.assertEqual(self.numbers_listed(), [3, 5])
@@ -264,6 +271,22 @@ class LaterBackupTest(BackupCase):
         self.assertTrue(self.object_with(later[0], self.path("restored/storage")))
         self.back_up("--verify")
         self.cli("restore", self.backup, "--dry-run")
+
+    def test_one_copy_of_a_manifest_or_a_tail_is_enough_and_is_repaired(self):
+        first = self.start()
+        self.cli("stream", "create", "s/busy")
+        self.spawn("bench", "write", "s/busy", "--events", "1000000", "--rate", "500", stdout=subprocess.DEVNULL)
+        wait_for(lambda: self.cli("read", "s/busy", "--count", "1"), "the load")
+        self.back_up()
+        tails = sorted(Path(self.backup).glob("meta/moments/*-0"))
+        self.assertTrue(tails)
+        for path in (Path(self.backup, "meta/backups/1"), *tails):
+            path.write_bytes(b"damaged")
+        self.refused(self.attempt("restore", self.backup, "--dry-run"), 1, "restores whole, but meta/backups/1")
+        self.expect(self.restored(), first)
+        said = self.done(self.attempt("backup", self.backup, *self.source)).err
+        self.assertIn(f"replaced {1 + len(tails)} damaged or missing files", said)
+        self.cli("restore", self.backup, "--dry-run", "--number", "1")
 
     def test_damage_in_the_storage_stops_no_backup(self):
         def damage(line):
@@ -477,7 +500,7 @@ class S3Test(BackupCase):
 
         far.clear()
         far.add_fault("reply", "PUT", status=507)
-        self.refused(self.attempt("backup", self.backup, *source, "--keep", "1"), 1, "a lower --keep")
+        self.refused(self.attempt("backup", self.backup, *source, "--keep", "1"), 1, "is full. Give it more room")
         self.assertEqual([one["number"] for one in self.json("restore", self.backup, "--list")], [3])
         self.assertTrue(objects("DELETE"))
         far.clear()
