@@ -124,6 +124,8 @@ private:
                     return wire::SegmentCreated{m.request_id, m.segment};
                 } else if constexpr (std::is_same_v<Kind, wire::DeleteTableSegment>) {
                     return wire::SegmentDeleted{m.request_id, m.segment};
+                } else if constexpr (std::is_same_v<Kind, wire::UpdateSegmentPolicy>) {
+                    return wire::SegmentPolicyUpdated{m.request_id, m.segment};
                 } else if constexpr (std::is_same_v<Kind, wire::CreateSegment>) {
                     const bool made = segments.emplace(m.segment, m).second;
                     if (auto special = as_told(m.request_id)) return special;

@@ -120,7 +120,8 @@ void PortRig::stop() {
 
 void PortRig::set_users(const std::vector<std::string>& lines) {
     users_.clear();
-    const std::string hash = auth::PasswordHash::of("secret", 1).to_string();
+    // A new salt would count as a new password.
+    static const std::string hash = auth::PasswordHash::of("secret", 1).to_string();
     for (std::string line : lines) users_ += line.insert(line.find(':'), ":" + hash) + "\n";
     if (process_) process_->directory.set_file(auth::Users::parse(users_).value());
 }
