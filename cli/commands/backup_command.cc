@@ -219,8 +219,7 @@ void add_backup_command(CLI::App& root, CommandLine& line) {
                       "Read all earlier copies that the backup uses, and replace damaged ones");
     add_client_options(*command, line);
     command->footer(
-        "The backup has everything that was acknowledged before the command began, but no users and no keys. The "
-        "command\n"
+        "The backup has everything that was acknowledged before the command began, but no secrets. The command\n"
         "flushes the servers, and checks and copies the objects that PLACE lacks. It needs an administrator, and must\n"
         "be able to read the storage. It exits with 1 if it has met damage. docs/operate/backup.md has the details.\n"
         "Examples:\n"

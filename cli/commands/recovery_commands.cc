@@ -262,7 +262,7 @@ Task<Result<void>> restore_action(Runtime runtime, metadata::MetadataStore* sess
         return recover_from(place, runtime, session, line, tool, moment);
     };
     MR_CO_TRY_VOID(co_await recovery::restore_backup(runtime, session, std::move(request)));
-    remark(line, "a backup has no users and no keys. With security on, give the servers their secrets again");
+    remark(line, "a backup has no users file and no keys. With security on, give the servers their secrets again");
     co_return ok();
 }
 

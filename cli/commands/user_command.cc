@@ -124,8 +124,11 @@ int report_user(const CommandLine& line, const auth::User& user, const std::stri
 }
 
 std::string rules_as_sentence(const auth::User& user) {
-    std::string text = user.rules.empty() ? "no rules" : "these rules:";
-    for (const auth::Rule& rule : user.rules) text += "\n  " + rule.to_string();
+    std::string text = user.own_rules().empty() ? "no rules" : "these rules:";
+    for (const auth::Rule& rule : user.own_rules()) text += "\n  " + rule.to_string();
+    if (!user.acls.empty())
+        text += "\nIt also has these ACLs, which 'kafka-acls.sh --remove' or 'millrace apply' removes:";
+    for (const auth::Acl& acl : user.acls) text += "\n  " + acl.to_string();
     return text;
 }
 
@@ -278,8 +281,10 @@ int change_user_rules(const CommandLine& line, const UserArguments& arguments, b
     if (granting) {
         remark_if_prefixes_overlap(line, *after, user.name, *roles);
     } else {
+        auth::Rules with_acls = user.own_rules();
+        auth::add_acl_rules(user.acls, with_acls);
         for (const auth::Role& role : *roles) {
-            const Permission left = auth::permission_on(user.rules, role.main.as_resource());
+            const Permission left = auth::permission_on(with_acls, role.main.as_resource());
             if (role.main.permission != Permission::kNone && includes(left, role.main.permission))
                 remark(line, "another rule still gives " + std::string{auth::permission_name(left)} + " on " +
                                  role.main.pattern);

@@ -175,8 +175,10 @@ Result<auth::Users> edit_user(const UsersPlace& place, UserEdit edit) {
 
 Result<std::string> read_new_password(const std::optional<std::string>& file) {
     const bool asks = !file && is_terminal(kStandardInput);
-    MR_TRY(std::string password, asks ? ask_twice_for_password() : read_secret_line(file.value_or("/dev/stdin")));
-    MR_TRY_VOID(auth::check_new_password(password));
+    Result<std::string> password = asks ? ask_twice_for_password() : read_secret_line(file.value_or("/dev/stdin"));
+    if (!password && !asks && !file)
+        return auth::malformed(password.error().detail() + "; give a password there, or --generate or --no-password");
+    if (password) MR_TRY_VOID(auth::check_new_password(*password));
     return password;
 }
 

@@ -97,6 +97,7 @@ std::string Edit::describe() const {
     for (const std::string& acl : asked.dropped_acls()) text += " without " + acl;
     const bool changes_password =
         has_secret() || asked.password_change() != Asked::KEEP || !asked.dropped_scram().empty();
+    if (asked.password_change() == Asked::DROP_OLD) return text + " old password dropped";
     return changes_password ? text + " password changed" : text;
 }
 

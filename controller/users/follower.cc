@@ -151,7 +151,7 @@ Task<Result<void>> Follower::read(metadata::MetadataStore& session) {
     for (const Stored::Bucket& bucket : stored_.buckets)
         if (bucket.stat && !stored_.is_suspended()) in_force.push_back(bucket.users);
     // Strangers read this text.
-    const char* const gap = stored_.is_suspended()      ? "the stored users are suspended after a restore"
+    const char* const gap = stored_.is_suspended()      ? "the stored users are suspended until 'millrace user resume'"
                             : !stored_.damage().empty() ? "the server cannot read the stored users"
                                                         : "";
     directory_.set_stored(std::move(in_force), gap);

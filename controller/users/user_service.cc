@@ -42,6 +42,11 @@ bool has_administrator(const auth::Users::ByName& users) {
     return std::ranges::any_of(users, [](const auto& entry) { return entry.second->is_administrator(); });
 }
 
+bool has_password(const auth::User& user, std::string_view password) {
+    if (user.password) return user.password->matches(password);
+    return std::ranges::all_of(user.scram, [&](const auth::ScramKeys& keys) { return keys.matches(password); });
+}
+
 }  // namespace
 
 Task<Result<void>> UserService::start(proto::Handlers& handlers) {
@@ -117,6 +122,14 @@ Task<Result<records::NoFields>> UserService::change(records::UsersChange request
             };
             const Permits::Permit turn = co_await hashing_.take();
             edit.password.hash = co_await run_blocking(runtime_.blocking, hash);
+        } else if (!edit.password.password.empty()) {
+            MR_CO_TRY_VOID(co_await follower_->load());
+            const auto user = follower_->stored().find(edit.user.name);
+            const auto compare = [&] { return user && has_password(*user, edit.password.password); };
+            const Permits::Permit turn = co_await hashing_.take();
+            const bool is_same = co_await run_blocking(runtime_.blocking, compare);
+            if (!is_same)
+                co_return Error{ErrorCode::kAlreadyExists, "user " + edit.user.name + " has another password"};
         }
         edits.push_back(std::move(edit));
     }
@@ -139,8 +152,10 @@ Result<Buckets> UserService::plan(const Stored& now, const std::vector<Edit>& ed
     for (const Edit& edit : edits) {
         const std::string& name = edit.user.name;
         if (edit.asked.action() != records::UserChange::IMPORT && file.all().contains(name)) {
-            return refusal("user " + name + " is in the server's users file. Edit it there with --secrets-dir or " +
-                           "--users-file, or move the file's users with 'millrace user import FILE'");
+            return refusal(
+                "user " + name + " is in the server's users file. Edit it there with --secrets-dir or " +
+                "--users-file" +
+                (name == auth::kFirstUser ? "" : ", or move the file's users with 'millrace user import FILE'"));
         }
         auth::Users::ByName& users = contents_of(changed, now, name);
         const std::shared_ptr<const auth::User> before = users.contains(name) ? users.at(name) : nullptr;

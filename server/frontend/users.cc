@@ -8,6 +8,7 @@
 #include "client/control/call_into.h"
 #include "common/auth/roles.h"
 #include "common/auth/text.h"
+#include "common/base/error_reasons.h"
 #include "proto/records/overview.pb.h"
 
 namespace millrace::server {
@@ -61,9 +62,17 @@ Task<Result<UserListing>> list_users(client::ControllerClient& controller, std::
 }
 
 Task<Result<void>> change_users(client::ControllerClient& controller, records::UsersChange change) {
-    MR_CO_TRY_VOID(
-        co_await client::ask(controller, proto::kChangeUsersMethod, std::move(change), controller.for_workflow()));
-    co_return ok();
+    const auto done = co_await client::ask(controller, proto::kChangeUsersMethod, change, controller.for_workflow());
+    if (done) co_return ok();
+    if (!done.error().is(ErrorCode::kFailedPrecondition) || change.users_size() != 1 ||
+        change.users(0).action() != records::UserChange::PUT)
+        co_return done.error();
+    // The reason does not travel, so look whether another change has come first.
+    const std::string name = change.users(0).line().substr(0, change.users(0).line().find(':'));
+    const Result<UserListing> now = co_await list_users(controller, name);
+    const auto user = now ? now->users.find(name) : nullptr;
+    if (!now || change.users(0).expected() == (user ? user->public_line() : "")) co_return done.error();
+    co_return Error{done.error()}.because(ErrorReason::kChangedSincePreview);
 }
 
 records::UsersChange put_user(const auth::User* read, const auth::User& wanted, const auth::PasswordChange& password) {

@@ -4,6 +4,7 @@
 import json
 import shutil
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from pathlib import Path
 
@@ -77,7 +78,21 @@ class StandaloneTest(StoredCase):
 
         write_private(self.path("password"), "of a program\n")
         Path(file).write_text("users:\n  app: {write: [shop], password-file: password}\n")
-        self.cli("apply", file, "--yes")
+        self.cli("apply", file)
+        self.assertIn("no changes", self.cli("apply", file))
+        write_private(self.path("password"), "another one\n")
+        self.assertIn("keep user app", self.cli("apply", file))
+        Path(file).write_text("users:\n  app: {admin: true}\n")
+        self.refused(self.secrets.run(self.controller, "apply", file), 1, "becomes an administrator", "--yes")
+
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(lambda n: self.cli("user", "grant", "web", "--consume", f"shop/s{n}"), range(6)))
+        self.assertEqual(len(self.listed()["web"]["rules"]), len(before["web"]["rules"]) + 6)
+        Path(file).write_text(
+            "users:\n  web: {login: [token], read: [shop], acls: ['ALLOW,READ,TOPIC,LITERAL,shop/*']}\n"
+        )
+        self.cli("apply", file)
+        self.assertIn("ALLOW,READ,TOPIC", self.cli("user", "revoke", "web", "--read", "shop"))
         self.running.kill()
         self.running.start()
         self.assertTrue(self.logs_in(basic("app", "of a program")) and self.logs_in(self.secrets.basic("ann")))
