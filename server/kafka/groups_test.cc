@@ -274,8 +274,11 @@ TEST_P(KafkaGroups, ObeyOnlyTheirOwner) {
     // A fetch needs no membership.
     produce(connect_as("root"), "t", batch_of({"v"}));
     const auto share_fetch = [&](Client& client) {
-        const ShareFetchRequest request{
+        ShareFetchRequest request{
             .group_id = "queue", .member_id = "m", .topics = {{look_up(client, "t").topic_id, {{0}}}}};
+        request.max_wait_ms = 500;
+        request.max_bytes = 1 << 20;
+        request.max_records = 10;
         return call<ShareFetchResponse>(client, request).responses.at(0).partitions.at(0);
     };
     for (const char* state : {"opening", "open"}) {
