@@ -33,7 +33,8 @@ struct ReplyScan {
     }
     bool is_refusal() const {
         return codes.contains(Code::kTopicAuthorizationFailed) || codes.contains(Code::kGroupAuthorizationFailed) ||
-               codes.contains(Code::kTransactionalIdAuthorizationFailed) || codes.contains(Code::kPolicyViolation);
+               codes.contains(Code::kTransactionalIdAuthorizationFailed) || codes.contains(Code::kPolicyViolation) ||
+               codes.contains(Code::kClusterAuthorizationFailed);
     }
 };
 
