@@ -93,6 +93,8 @@ Task<Result<void>> Container::replay_log() {
         topics_.skip_lost_offsets();
         if (table_.find(kDoubtNote)) (void)remove(kDoubtNote);
         (void)create_internal(kDoubtNote);
+        // The seal tells the group coordinator that producers may have gone on after this state.
+        if (options_.is_restored) (void)seal(kDoubtNote);
     }
     if (log_.has_lost_tail()) mover_.flush(false);
     mover_.start(executor_, options_.storage != nullptr && !options_.read_only ? &gate_ : nullptr);

@@ -63,7 +63,10 @@ Time Coordinator::now() const { return time_at_load_ + std::chrono::floor<Time>(
 Context Coordinator::context(std::size_t room, std::size_t reserve) const {
     const Time wall = std::chrono::floor<Time>(runtime_.clock.wall_now().time_since_epoch());
     // Each recovery raises the upper half of the owners' epochs.
-    const auto recoveries = static_cast<std::uint32_t>(container_->epoch().number() >> 32);
+    auto recoveries = static_cast<std::uint32_t>(container_->epoch().number() >> 32);
+    // A restored snapshot keeps its epochs, but gets a sealed note with a new key.
+    if (const auto note = container_->find(container::kDoubtNote); note && note->admitted.sealed)
+        recoveries += static_cast<std::uint32_t>((note->key.number() + 1) << 8);
     return {rules_, runtime_.random, now(), room, reserve, wall.count(), recoveries};
 }
 

@@ -18,9 +18,12 @@ def samples(name: str) -> list[Path]:
 
 
 class ReleasedTest(KafkaCase):
-    def serve(self, archive: Path, containers: int = 1) -> Server:
+    def serve(self, archive: Path, containers: int = 1, *, has_moved: bool = False) -> Server:
         options = ("--journal-file-bytes", "8MiB", "--containers", str(containers), *NO_DELAY, *KEEP_OFFSETS)
-        return self.kafka_server(*options, name=unpack(archive, self.directory))
+        data = unpack(archive, self.directory)
+        for origin in Path(data).glob("origin-*") if has_moved else ():
+            origin.unlink()
+        return self.kafka_server(*options, name=data)
 
     def stop_and_verify(self, server: Server) -> None:
         self.assertEqual(server.terminate(), 0)
@@ -39,7 +42,7 @@ class ReleasedTest(KafkaCase):
 
     def test_one_open_transaction_commits_and_a_new_producer_aborts_the_other(self) -> None:
         for archive in map(Path, files_of_releases("unfinished/transactions.tar.xz")):
-            server = self.serve(archive, containers=16)
+            server = self.serve(archive, containers=16, has_moved=True)
             side = Side(self.brokers)
             self.assertEqual(self.values("out"), 2 * [["before"]])
             producers = json.loads(archive.with_name("transactions.json").read_text())

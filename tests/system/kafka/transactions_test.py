@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """confluent-kafka writes records and offsets in transactions while servers die, and an operator aborts one."""
 
+import shutil
 import unittest
+from pathlib import Path
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
@@ -85,6 +87,27 @@ class StandaloneTest(TransactionCase):
             deleted.result(PATIENCE_S)
             producer.commit_transaction(PATIENCE_S)
             server.logged(f"commits without {missing}")
+
+    def test_a_restored_snapshot_commits_no_part_of_a_transaction(self):
+        server = self.kafka_server(*NO_DELAY)
+        self.create_topic("out", len(PARTITIONS))
+        old = self.producer("copier")
+        self.work(old, 1)
+        server.take_snapshot(self.path("snapshot"))
+        old.produce("out", b"2", partition=0)
+        self.assertEqual(old.flush(PATIENCE_S), 0)
+        server.kill()
+        shutil.rmtree(server.directory)
+        shutil.move(self.path("snapshot"), server.directory)
+        Path(server.directory, "restored").touch()
+        server.start()
+        self.expect_fenced(old)
+        new = self.producer("copier")
+        self.work(new, 3)
+        server.kill()
+        server.start()
+        new.commit_transaction(PATIENCE_S)
+        self.expect_committed([3])
 
     def test_readers_see_only_commits_through_a_kill_a_fence_and_a_timeout(self):
         server = self.kafka_server(*NO_DELAY, *THREE_LOOPS)
