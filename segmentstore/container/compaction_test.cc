@@ -430,11 +430,11 @@ TEST_F(CompactionTest, AReleaseWaitsForTheProofOfOwnership) {
     disk.exclusive = false;
     ASSERT_TRUE(open().ok());
     const auto answers_without_proof = [this] {
-        log->set_unavailable(true);
+        log->hold_confirmations(true);
         bool has_answered = false;
         world.spawn([&]() -> Task<void> { has_answered = (co_await container->release_commits(1)).ok(); });
         const bool is_early = world.run_until([&] { return has_answered; }, 5s);
-        log->set_unavailable(false);
+        log->hold_confirmations(false);
         EXPECT_TRUE(world.run_until([&] { return has_answered; }, 1min));
         return is_early;
     };

@@ -435,7 +435,7 @@ TEST_F(SessionTest, EveryTypeThatIsNoRequestEndsTheConnection) {
     const std::set<std::int32_t> requests{-127, -1, 1,  3,  4,  5,  9,  11, 20, 28, 30, 32, 34, 36, 38,
                                           40,   41, 58, 68, 70, 71, 74, 76, 78, 83, 85, 88, 89, 90, 100};
     // Millrace's own requests. Zeros can be a valid one, so they get lengths that exceed the frame.
-    const std::set<std::int32_t> our_requests{200, 201, 204, 219, 230};
+    const std::set<std::int32_t> our_requests{200, 201, 204, 219, 230, 232};
     const auto ended_by = [&](std::int32_t type) {
         ByteBuffer frame;
         BigEndianWriter out{frame};
