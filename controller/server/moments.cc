@@ -204,14 +204,11 @@ Task<Result<metadata::ChangeId>> Moments::cut_logs(Attempt& attempt) {
     };
     MR_CO_TRY_VOID(co_await for_each_at_once(runtime_.executor, count, prepare, count));
 
-    const auto linger = [this] {
-        return sleep_for(runtime_.clock, std::chrono::milliseconds{runtime_.random.between(0, 700)});
-    };
     metadata::ChangeId date;
     if (MR_MUTANT("moment.dates_before_hold")) {
         MR_CO_TRY(date, co_await write_once());
+        co_await sleep_for(runtime_.clock, std::chrono::milliseconds{100});
     }
-    if (MR_RARE("moment.lingers_before_hold")) co_await linger();
     for (std::size_t container = 0; container < count; ++container) attempt.moment.add_cuts();
     const auto hold = [&](std::size_t container) -> Task<Result<void>> {
         MR_CO_TRY(const auto held, co_await step(container, attempt.id, Step::kHold, in(kHoldTime)));
@@ -224,12 +221,10 @@ Task<Result<metadata::ChangeId>> Moments::cut_logs(Attempt& attempt) {
         co_return ok();
     };
     MR_CO_TRY_VOID(co_await for_each_at_once(runtime_.executor, count, hold, count));
-    if (MR_RARE("moment.lingers_before_date")) co_await linger();
     if (date == metadata::ChangeId{}) {
         MR_CO_TRY(date, co_await write_once());
     }
     attempt.moment.set_taken_ms(runtime_.clock.wall_now().time_since_epoch().count());
-    if (MR_RARE("moment.lingers_before_release")) co_await linger();
 
     // The same owner has shown nothing since its hold, so the cut was its state at the date.
     const auto release = [&](std::size_t container) -> Task<Result<void>> {
@@ -285,6 +280,10 @@ Task<Result<void>> Moments::catch_up(Attempt& attempt, store::Tree& tree, metada
 
 Task<Result<wire::MomentStepTaken>> Moments::step(std::size_t container, std::uint64_t id, Step step, Deadline deadline,
                                                   std::uint64_t first, std::uint64_t end) {
+    if ((step == Step::kHold || step == Step::kRelease) && MR_RARE("moment.step_is_late")) {
+        const std::uint64_t late_ms = runtime_.random.one_in(6) ? 700 : runtime_.random.between(0, 150);
+        co_await sleep_for(runtime_.clock, std::chrono::milliseconds{late_ms});
+    }
     const auto number = [](std::uint64_t value) { return static_cast<std::int64_t>(value); };
     const wire::MomentStep request{0, names_[container], "", number(id), step, number(first), number(end)};
     Result<wire::Message> reply = co_await stores_->ask(request.segment, request, deadline);

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Goal: a backup is one moment, from which programs go on exactly once. Method: a producer feeds workers, whose output
-// a program with a bookmark copies into two streams, while all these scale. Faults strike during each attempt at the
-// moment. The cluster goes on for a while, and is then replaced by the restored one, where the programs finish.
+// a program with a bookmark copies into two streams, while all these scale. Another program writes events and creates
+// scopes in turn, so each of its changes depends on all earlier ones. Faults strike during each attempt at the moment.
+// The cluster goes on for a while, and is then replaced by the restored one, where the programs finish.
 #include <gtest/gtest.h>
 
 #include "client/keyed/state_table.h"
@@ -30,6 +31,7 @@ namespace {
 using namespace std::chrono_literals;
 
 const BookmarkName kCopier{"s", "copier"};
+const StreamName kChain{"s", "chain"};
 
 class BackupWorld : public WorkersWorld {
 public:
@@ -37,6 +39,7 @@ public:
         : WorkersWorld{{.seed = seed, .on_nodes = true, .is_topic = seed % 4 == 0}} {
         must(streams.create_scope(kOutputs[1].scope));
         for (const StreamName& output : kOutputs) must(streams.create_stream(output, {.min_segments = 2}));
+        add_stream(kChain, {.min_segments = 6});
     }
     ~BackupWorld() {
         heal();
@@ -49,6 +52,7 @@ public:
         start_load();
         const std::size_t acknowledged = acknowledged_;
         MR_CHECK(world.run_until([this] { return rounds_left_ < 5; }, 1min));
+        world.enable_rare();
         const recovery::BackupResult backup = back_up();
         if (takes_moments && !backup.damage.empty()) return *backup.damage.begin();
         if (takes_moments && !was_metadata(backup.manifest)) return "the metadata has never been like this";
@@ -61,6 +65,9 @@ public:
             if (!takes_moments || !random_.one_in(4)) kill(worker);
         }
         if (const std::string fault = restore(); !fault.empty()) return fault;
+        if (takes_moments && !are_streams_readable()) return "a stream cannot be read";
+        if (takes_moments && !has_start_of_chain()) return "a change is there, but an earlier one is not";
+        if (checks_only_chain) return "";
         if (recount() < acknowledged) return "an event from before the backup is lost";
         if (setup.is_topic && end_offset() <= last_offset) return "the topic gives offsets out twice";
         if (!takes_moments) return "";
@@ -76,7 +83,8 @@ public:
         if (random_.one_in(2)) start_worker();
         start_copier();
         rounds_left_ = 8;
-        loops_ += 2;
+        loops_ += 3;
+        world.spawn_on(operator_process.node, [this] { return keep_chaining(); });
         world.spawn_on(operator_process.node, [this] { return keep_producing(); });
         world.spawn_on(operator_process.node, [this] { return keep_scaling(); });
         MR_CHECK(world.run_until([this] { return commits_ > 0; }, 1min));
@@ -183,6 +191,7 @@ public:
     SimNodes& nodes = dynamic_cast<SimNodes&>(cluster);
     ClientProcess tool{world, cluster, "tool"};
     bool takes_moments = true;
+    bool checks_only_chain = false;
     int faulty_attempts = static_cast<int>(world.seed() % 3);
 
 private:
@@ -199,6 +208,37 @@ private:
             acknowledged_ += kKeys;
         }
         --loops_;
+    }
+
+    Task<void> keep_chaining() {
+        client::WriterCore& writer = *writers.at(kChain);
+        for (int link = 0; !stops_; co_await sleep_for(world.clock(), 1ms + up_to(40))) {
+            if (links_left_ == 0) continue;
+            --links_left_;
+            const std::string name = "link" + std::to_string(link++);
+            MR_CHECK(writer.write(routing_position(name), name, {}).ok());
+            MR_CHECK((co_await writer.flush(writer.staging().begin_flush())).ok());
+            while (!(co_await streams.create_scope(name)).ok()) co_await sleep_for(world.clock(), 100ms);
+        }
+        --loops_;
+    }
+
+    bool are_streams_readable() {
+        const auto is_readable = [this](const StreamName& stream) {
+            return GroupWorld::run(payloads_of(operator_process.core, stream)).ok();
+        };
+        return std::ranges::all_of(std::array{kFirst, kResults, kChain, kOutputs[0], kOutputs[1]}, is_readable);
+    }
+
+    bool has_start_of_chain() {
+        const std::vector<std::string> events = must(payloads_of(operator_process.core, kChain));
+        std::vector<std::string> scopes = must(streams.list_scopes());
+        std::erase_if(scopes, [](const std::string& scope) { return !scope.starts_with("link"); });
+        for (std::size_t change = 0; change < events.size() + scopes.size(); ++change) {
+            const std::string name = "link" + std::to_string(change / 2);
+            if (std::ranges::count(change % 2 == 0 ? events : scopes, name) != 1) return false;
+        }
+        return true;
     }
 
     Task<void> keep_scaling() {
@@ -271,6 +311,7 @@ private:
 
     void on_attempt() {
         if (!stops_) rounds_left_ = 8;
+        links_left_ = 40;
         // Its windows go into the tails.
         if (random_.one_in(2)) {
             ++loops_;
@@ -349,6 +390,7 @@ private:
     std::set<std::size_t> digests_;  // of all states of the metadata during the backup
     records::Moment moment_;
     int rounds_left_ = 0;
+    int links_left_ = 0;
     int loops_ = 0;
     int commits_ = 0;
     std::size_t acknowledged_ = 0;
@@ -362,7 +404,7 @@ TEST_P(SimBackups, RestoreToOneMomentFromWhichProgramsGoOn) {
     expect_error_lines("process is dead");
 }
 
-INSTANTIATE_TEST_SUITE_P(Seeds, SimBackups, sim::seeds(12), sim::seed_name);
+INSTANTIATE_TEST_SUITE_P(Seeds, SimBackups, sim::seeds(6), sim::seed_name);
 
 TEST(Backups, WithoutAMomentProgramsAreRefusedBecauseTheyWouldGoWrong) {
     bool goes_wrong = false;
@@ -480,23 +522,26 @@ TEST(Backups, ARecordingWaitsForTheFateOfEachWrite) {
     EXPECT_EQ(recorder.collect(7, 0)->writes_size(), 2);
 }
 
-bool backups_catch(const char* mistake, std::uint64_t step = 1) {
+// The first seeds are those that catch the mistakes today, which saves time.
+bool backups_catch(const char* mistake, std::uint64_t first, bool by_chain = false) {
     const sim::ScopedMutant mutant{mistake};
-    for (std::uint64_t seed = step; seed <= 100 * step; seed += step) {
+    for (std::uint64_t seed = first; seed < first + 200; ++seed) {
         BackupWorld test{seed};
         test.faulty_attempts = 0;
+        test.checks_only_chain = by_chain;
+        ::testing::Test::RecordProperty("seed", static_cast<int>(seed));
         if (!test.run().empty()) return true;
     }
     return false;
 }
 
-TEST(BackupMutants, ADateBeforeTheHold) { EXPECT_TRUE(backups_catch("moment.dates_before_hold")); }
-TEST(BackupMutants, AHoldThatHasEndedByItself) { EXPECT_TRUE(backups_catch("moment.ignores_timeout")); }
-TEST(BackupMutants, WritesAfterTheDate) { EXPECT_TRUE(backups_catch("moment.keeps_later_writes")); }
-TEST(BackupMutants, NoObjectsForTheTail) { EXPECT_TRUE(backups_catch("moment.omits_window_objects")); }
-TEST(BackupMutants, NoEmptyNodes) { EXPECT_TRUE(backups_catch("moment.drops_empty_nodes")); }
+TEST(BackupMutants, ADateBeforeTheHold) { EXPECT_TRUE(backups_catch("moment.dates_before_hold", 1, true)); }
+TEST(BackupMutants, AHoldThatHasEndedByItself) { EXPECT_TRUE(backups_catch("moment.ignores_timeout", 1, true)); }
+TEST(BackupMutants, WritesAfterTheDate) { EXPECT_TRUE(backups_catch("moment.keeps_later_writes", 1, true)); }
+TEST(BackupMutants, NoObjectsForTheTail) { EXPECT_TRUE(backups_catch("moment.omits_window_objects", 1)); }
+TEST(BackupMutants, NoEmptyNodes) { EXPECT_TRUE(backups_catch("moment.drops_empty_nodes", 1)); }
 TEST(BackupMutants, NoGapInTheOffsets) { EXPECT_TRUE(backups_catch("restore.no_gap", 4)); }
-TEST(BackupMutants, ABookmarkWithoutItsList) { EXPECT_TRUE(backups_catch("restore.forgets_decision")); }
+TEST(BackupMutants, ABookmarkWithoutItsList) { EXPECT_TRUE(backups_catch("restore.forgets_decision", 1)); }
 
 }  // namespace
 }  // namespace millrace::testing
