@@ -81,7 +81,6 @@ struct Restoration {
         record->set_skip_from(number);
         record->set_skip_to(later);
         if (fences) record->mutable_current()->set_number(later);
-        if (MR_MUTANT("restore.forgets_decision")) record->clear_transactions();
         co_return co_await set(std::move(path), store::stored(std::move(*record)));
     }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Tells restores of one moment from recoveries (docs/formats/positions.md#histories). Pure; any thread.
+// Tells restores of one moment from recoveries (docs/formats/positions.md#timelines). Pure; any thread.
 #pragma once
 
 #include "common/base/feature_level.h"
