@@ -73,7 +73,7 @@ int fail_to_read(const CommandLine& line, const Error& error) {
     // The start position or the current position is no longer valid for the stream.
     if (error.is(ErrorCode::kFailedPrecondition) && !is_about_until) {
         std::cerr << "Use --from head to get all remaining events, possibly with repeats, or --from tail to get only "
-                     "new ones."
+                     "new ones. After a restore, run a command with --bookmark or --group again as it is."
                   << std::endl;
     }
     return code;

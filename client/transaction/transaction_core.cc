@@ -117,7 +117,7 @@ Error TransactionCore::refusal(std::string_view fact) const {
 Error TransactionCore::refusal(TransactionStatus status) const {
     if (status == TransactionStatus::kOpen) return refusal("is still open");
     if (ends_committed(status)) return refusal("is already committed");
-    return refusal("was aborted: on request, because its lease expired, or because the stream was sealed");
+    return refusal("was aborted: on request, because its lease expired, or by a seal or a restore");
 }
 
 Task<void> TransactionCore::renew_lease() {

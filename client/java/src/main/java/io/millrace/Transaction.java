@@ -262,7 +262,7 @@ public final class Transaction implements AutoCloseable {
     private MillraceException refusal(Status status) {
         if (status == Status.OPEN) return refusal("is still open");
         if (status.endsCommitted()) return refusal("is already committed");
-        return refusal("was aborted: on request, because its lease expired, or because the stream was sealed");
+        return refusal("was aborted: on request, because its lease expired, or by a seal or a restore");
     }
 
     private MillraceException refusal(String fact) {
