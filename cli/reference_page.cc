@@ -25,6 +25,7 @@ std::string cell(const std::string& text) {
 bool is_setting(const CLI::App& command, const CLI::Option& option) {
     const std::string name = option.get_lnames().front();
     // Other commands have options of their own with such names as --user.
+    if (name == "password-file" && option.get_group() != kLoginGroup) return false;
     if (ClientSettings{}.find(name) != nullptr && (!is_login_setting(name) || takes_profile(command))) return true;
     // A client command may have an option with the name of a server's setting, such as --scaling.
     if (command.get_option_no_throw("--controller") != nullptr) return false;

@@ -108,7 +108,7 @@ class InterfaceTest(SystemTest):
                 still_required.pop()
             self.assertEqual(required, still_required, f"{name}: a call of the release has all that is required")
             self.assertLessEqual(released.groups_of_settings, now.groups_of_settings, name)
-            self.assertLessEqual(released.settings, now.settings, name)
+            self.assertLessEqual(released.settings, now.settings | set(now.options), name)
             for option, was in released.options.items():
                 if option not in now.options:
                     compare(f"{name} {option}", "present", "removed")
