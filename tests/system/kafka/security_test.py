@@ -188,7 +188,7 @@ class SecurityTest(ClientCase):
         self.create_topic("salaries", 1)
         self.check_records(self.consume("confluent", "orders", "audit", 20, eve), acked)
         self.assertIn(
-            "add --kafka", self.secrets.run(self.controller, "group", "delete", "kafka/audit", user="eve").err
+            "add --kafka", self.secrets.run(self.controller, "group", "delete", "kafka/billing", user="eve").err
         )
 
         producer = self.producer("confluent", "orders", eve)
