@@ -397,10 +397,17 @@ TEST_F(Mirror, GroupsWaitForAStoppedCopyUntilItsSourceIsGone) {
     client::group::GroupAdmin copies{user.to};
     EXPECT_FALSE(run(copies.describe(kGroup)));
     EXPECT_TRUE(says(process.output, "a failover would skip their output: s/out has stopped"));
+    {
+        const sim::ScopedMutant mutant{"mirror.positions_before_output"};
+        world.run_for(20s);
+        EXPECT_TRUE(run(copies.describe(kGroup)));
+    }
+    const GroupName later{"s", "later"};
+    must(groups.create(later, {.streams = {{kStream}}}));
     must(from.seal(output));
     must(from.remove(output));
-    world.run_for(5s);
-    EXPECT_TRUE(run(copies.describe(kGroup)));
+    world.run_for(20s);
+    EXPECT_TRUE(run(copies.describe(later)));
 }
 
 TEST_F(Mirror, TheSourcesTailIncludesTheCommitsThatAreDecided) {

@@ -27,7 +27,7 @@ public:
     explicit MirrorWorkload(std::uint64_t seed) : sites_{seed} {}
 
     // Returns the first violation.
-    std::string run(bool always_fails_over = false) {
+    std::string run() {
         sites_.must(sites_.from.create_stream(kStream, {}));
         sites_.must(sites_.from.create_stream(kOutput, {}));
         sites_.must(groups_.create(kGroup, {.streams = {{kStream}}}));
@@ -58,7 +58,7 @@ public:
         for (Sites::Process* one : running_) {
             if (one->output.find("has stopped") != std::string::npos) return one->output;
         }
-        return random_.one_in(3) || always_fails_over ? fail_over() : move();
+        return random_.one_in(3) ? fail_over() : move();
     }
 
     bool has_dropped_epochs() { return !sites_.run(sites_.user.to.controller.epoch_segments(kStream, StreamEpoch{1})); }
@@ -119,7 +119,7 @@ private:
     // Like a program, it writes its output first.
     Task<Result<void>> move_group() {
         MR_CO_TRY(const Position tail, co_await sites_.from.tail(kStream));
-        MR_CO_TRY_VOID(co_await sites_.write(sites_.user.from, 4, 100'000, kOutput));
+        MR_CO_TRY_VOID(co_await sites_.write(sites_.user.from, 10, 100'000, kOutput));
         MR_CO_TRY(const Position output, co_await sites_.from.tail(kOutput));
         output_before_.emplace(tail.offsets, output.offsets.begin()->second);
         const GroupConfig config{.streams = {{kStream, tail}}};
@@ -170,12 +170,11 @@ TEST(SimMirrorRun, MeetsRollsAndDroppedEpochs) {
 }
 
 TEST(SimMirrorMutants, AreCaught) {
-    for (const char* mistake : {"mirror.ignore_other_instance", "mirror.scale_before_the_end",
-                                "mirror.positions_run_ahead", "mirror.positions_before_output"}) {
+    for (const char* mistake :
+         {"mirror.ignore_other_instance", "mirror.scale_before_the_end", "mirror.positions_run_ahead"}) {
         const sim::ScopedMutant mutant{mistake};
         bool caught = false;
-        for (std::uint64_t seed = 1; seed <= 100 && !caught; ++seed)
-            caught = !MirrorWorkload{seed}.run(std::string_view{mistake}.contains("positions")).empty();
+        for (std::uint64_t seed = 1; seed <= 100 && !caught; ++seed) caught = !MirrorWorkload{seed}.run().empty();
         EXPECT_TRUE(caught) << mistake;
     }
 }
