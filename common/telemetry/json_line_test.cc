@@ -14,7 +14,7 @@ namespace {
 TEST(JsonLine, HasTheMessageAndEachField) {
     const std::string line = log_line::format(
         log_line::Level::kWarn, "disk is slow; set log-format = json",
-        {{"reason", "a \"b\" c=d\n\x01\xff é"}, {"level", 4}, {"empty", ""}, {"token", "abc"}}, " container=7");
+        {{"container", 7}, {"reason", "a \"b\" c=d\n\x01\xff é"}, {"level", 4}, {"empty", ""}, {"token", "abc"}});
     EXPECT_EQ(log_line_as_json(1'772'366'400'023, line),
               R"({"time":"2026-03-01T12:00:00.023Z","level":"warn","message":"disk is slow; set log-format = json",)"
               R"("container":"7","reason":"a \"b\" c=d\u000a\u0001\ufffd é","level_":"4","empty":"","token":"***"})");
