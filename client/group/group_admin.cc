@@ -232,7 +232,16 @@ Task<Result<void>> GroupAdmin::remove(GroupName group) {
     // The table outlives the group, and should fit the output. But a failure must not prevent the deletion.
     if (!client_.controller.is_dry_run()) {
         const auto workers = co_await keyed::WorkersAdmin::load(client_, group);
-        if (workers && *workers) (void)co_await (*workers)->complete_commits();
+        if (workers && *workers) {
+            // Any reader may remove the workers of a group without an owner, but a refused deletion must not.
+            api::ReaderGroupInfo info;
+            info.set_scope(group.scope);
+            info.set_readergroup(group.group);
+            const Result<std::string> tried = co_await client_.controller.call(
+                proto::kDeleteReaderGroupMethod.dry_run_path(), info.SerializeAsString());
+            if (!tried && tried.error().is(ErrorCode::kPermissionDenied)) co_return tried.error();
+            (void)co_await (*workers)->complete_commits();
+        }
     }
     co_return co_await delete_group(client_.controller, std::move(group), std::move(config));
 }
