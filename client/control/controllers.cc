@@ -118,6 +118,7 @@ Controllers::MemberPtr Controllers::first_except(const std::vector<MemberPtr>& t
 }
 
 Task<Result<Controllers::Answer>> Controllers::call(std::string method, std::string body, CallTimeouts call_timeouts) {
+    if (proto::is_dry_run(method)) return repeat(std::move(method), std::move(body), call_timeouts);
     const proto::ControllerMethod* const row = proto::find_method(method);
     const proto::Identity identity = row != nullptr ? row->identity : proto::Identity::kOwn;
     if (identity == proto::Identity::kTicket)

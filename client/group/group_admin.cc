@@ -234,7 +234,7 @@ Task<Result<void>> GroupAdmin::remove(GroupName group) {
         const auto workers = co_await keyed::WorkersAdmin::load(client_, group);
         if (workers && *workers) {
             // Any reader may remove the workers of a group without an owner, but a refused deletion must not.
-            api::ReaderGroupInfo info;
+            io::pravega::controller::stream::api::grpc::v1::ReaderGroupInfo info;
             info.set_scope(group.scope);
             info.set_readergroup(group.group);
             const Result<std::string> tried = co_await client_.controller.call(
