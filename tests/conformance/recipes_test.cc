@@ -56,6 +56,9 @@ protected:
         }
         return found;
     }
+    void work_until_handled() {
+        while (client_->groups().describe(recipe_)->unread_bytes > 0) worker_->process(1ms).value();
+    }
     void work_until_states(std::uint64_t count) {
         const auto table = client_->tables().open(table_).value();
         while (table->size().value() != count) worker_->process(1ms).value();
@@ -126,7 +129,7 @@ TEST_F(Recipes, DuplicatesAreRemovedForAWeek) {
     send("raw", {"b", std::nullopt, headers, 1234});
     EXPECT_THAT(outputs(1), ElementsAre("b "));
     EXPECT_EQ(std::tuple(last_.is_null, last_.headers, last_.timestamp_ms), std::tuple(true, headers, 1234));
-    while (client_->groups().describe(recipe_)->unread_bytes > 0) worker_->process(1ms).value();
+    work_until_handled();
     pass(8 * 24h);
     work_until_states(0);
     send("raw", {"a", "next week"});
@@ -139,6 +142,7 @@ TEST_F(Recipes, AJobReachesItsQueueAfterThirtyDays) {
     const auto queue = client_->open_queue({"shop", "mail"}).value();
     for (const char* id : {"trial", "cancelled"}) send("delays", {id, "ends", {{"delay", "2592000"}}});
     send("delays", {"cancelled"});
+    work_until_handled();
     pass(29 * 24h);
     send("delays", {"other", "at once"});
     EXPECT_THAT(outputs(1), ElementsAre("other at once"));

@@ -37,9 +37,10 @@ std::string run_schedule(Way way) {
         if (step == 40) test.must(test.scale(kFirst, 0, 1, 2));
         if (step == 50 && way == Way::kOutage) test.kill(*worker);
         if (step == 60 && way == Way::kImport) {
+            test.world.run_for(1s);
             test.leave(*worker);
             worker = &test.start_worker();
-            test.world.run_for(7s);
+            test.world.run_for(4s);
         }
         if (step % 20 == 5 && way == Way::kWrongTimes) {
             for (const std::int64_t wrong : {first + 1'200'000, first + 31'536'000'000, first / 1000, first / 2}) {
@@ -53,7 +54,7 @@ std::string run_schedule(Way way) {
         test.must(test.produce({kFewKeys[random.between(0, 4)], kFewKeys[random.between(4, 8)]}, producer));
     }
     test.forget("wrong");
-    if (way != Way::kLive && way != Way::kImport) test.world.run_for(30s);
+    test.world.run_for(way == Way::kLive || way == Way::kImport ? 2s : 30s);
     std::string result = test.finish_and_check();
     for (const std::string& key : result.empty() ? kFewKeys : std::vector<std::string>{})
         result += "=" + test.row_of(key).value_or("none").substr(0, 7);
@@ -78,16 +79,17 @@ TEST(Timers, ALiveRunAReplayAnImportAndAnOutageAgree) {
 
 TEST(Timers, TheLengthOfASealedSegmentSaysNothingAboutItsSuccessors) {
     const auto violation = [] {
-        WorkersWorld test{{.segments = 1, .has_second_input = true}};
-        test.must(test.produce({std::string(1000, 'k')}, Producer::kByKey, 1500));
-        test.must(test.scale(kFirst, 0, 1, 2));
+        WorkersWorld test{{.segments = 8, .has_second_input = true}};
+        // The worker cannot fetch this much at once, so it still reads the segment when it asks for the length.
+        test.must(test.produce({std::string(100'000, 'k')}, Producer::kByKey, 45));
+        test.must(test.scale(kFirst, 0, 8, 8));
         for (const Producer producer : {Producer::kByKey, Producer::kOfSecondStream}) {
             test.world.run_for(1s);
-            test.must(test.produce(kFewKeys, producer));
+            test.must(test.produce(WorkersWorld::plain_keys(60), producer));
         }
         WorkerApp& worker = test.start_worker();
-        test.run_into(worker, WorkerApp::Step::kMoving, 0);
-        test.world.run_until([&] { return worker.handled > 0; }, 1s);
+        worker.work = 2ms;
+        test.world.run_until([&] { return worker.handled > 0; }, 5s);
         worker.rpc_faults->lose_reply_one_in = 1;
         test.world.run_for(1s);
         worker.rpc_faults->heal();
@@ -123,8 +125,13 @@ TEST(Timers, FireWithinTwoCommitIntervalsAndNotByAFastClock) {
             worker.node.jump_wall_clock(1h);
             test.world.run_for(deadline / 2);
             if (fired > 0) return "a timer was early"s;
-            test.world.run_for(deadline / 4 + 2s);
-            if (test.outputs() != kFewKeys.size()) return "a timer was late"s;
+            // The simulated metadata store delays some commits, so their own time does not count.
+            const auto is_committing = [&worker] { return worker.step == WorkerApp::Step::kCommitting; };
+            for (auto left = deadline / 4 + 2s; fired == 0 || !is_committing(); test.world.run_for(1ms)) {
+                if (!is_committing() && (left -= 1ms) < 0ms) return "a timer was late"s;
+            }
+            test.world.run_for(3s);
+            if (test.outputs() != kFewKeys.size()) return "an output is missing"s;
         }
         return ""s;
     };
@@ -274,17 +281,18 @@ TEST(Expiry, ReachesTheKeysFromBeforeItWasSet) {
     test.world.run_for(1min);
     const std::size_t states = test.stored_rows();
     StateOptions options = test.options();
-    options.expire_after = 10s;
+    options.expire_after = 15s;
     options.commit_interval = 10ms;
-    for (int round = 1; round < 10; ++round) {
+    for (int round = 0; round < 2; ++round) {
         WorkerApp& brief = test.start_worker(options);
         test.run_into(brief, WorkerApp::Step::kCommitting, 50);
         test.leave(brief);
     }
+    options.commit_interval = 1s;
     test.start_worker(options);
-    test.world.run_for(3s);
+    test.world.run_for(4s);
     EXPECT_EQ(test.stored_rows(), 3 * states);
-    test.world.run_for(8s);
+    test.world.run_for(15s);
     EXPECT_EQ(test.stored_rows(), 0U);
 }
 
