@@ -17,8 +17,14 @@ constexpr std::int64_t kYear1971 = 365LL * 24 * 3'600'000;
 constexpr std::int64_t kAheadMsMax = 3'600'000;
 // So many events outvote a wrong time.
 constexpr std::size_t kWitnesses = 99;
+constexpr std::size_t kQuorum = 10;
+// Right clocks differ by less than the first, and a time that leads its neighbours by the second needs few witnesses.
+constexpr std::int64_t kSkewMs = 2'000;
+constexpr std::int64_t kFarAheadMs = 60'000;
 // An input without an event for this long is idle, and one whose events are older than this is being imported.
 constexpr std::int64_t kRecentMs = 10'000;
+// Fewer old events than the quorum may be the start of an import, and hold the clock only this long.
+constexpr std::int64_t kImportStartMs = 2'000;
 
 }  // namespace
 
@@ -38,19 +44,25 @@ void Lookahead::set_time(std::int64_t time) {
     newest_ = time;
 }
 
-std::int64_t Lookahead::sort_time() const {
+// A time that is too early blocks nothing. So this must not take a right time for a late one because early ones follow.
+std::int64_t Lookahead::sort_time(std::int64_t wall) const {
     const std::int64_t own = times_[first_];
     if (unsorted_ == 0 || own == kNoTime || MR_MUTANT("workers.believe_every_time")) return own;
-    // An event that is earlier than the previous one is late itself, and proves nothing.
-    const std::int64_t floor = std::max(previous_, kYear1971);
+    const bool is_future = own > wall + kSkewMs;
+    // An event that is earlier than a previous one is late itself, and proves nothing.
+    const std::int64_t floor = is_future ? kYear1971 : std::max(previous_, kYear1971);
     std::int64_t earliest = own;
-    int votes = 0;
+    std::size_t earlier = 0;
+    std::size_t later = 0;
     for (const std::int64_t time : std::span{times_}.subspan(first_ + 1)) {
         if (time < floor) continue;
-        votes += time < own ? 1 : -1;
+        ++(time < own ? earlier : later);
         earliest = std::min(earliest, time);
     }
-    return votes > 0 ? earliest : own;
+    if (is_future) return earliest <= wall + kSkewMs ? earliest : own;
+    if (previous_ != kNoTime && own - earliest > kFarAheadMs) return earlier > later ? earliest : own;
+    const std::size_t quorum = previous_ != kNoTime ? kQuorum : kWitnesses / 2;
+    return earlier >= quorum && earlier >= (kQuorum - 1) * later ? earliest : own;
 }
 
 std::int64_t Lookahead::pop(Event& event, std::int64_t sort_time) {
@@ -58,7 +70,7 @@ std::int64_t Lookahead::pop(Event& event, std::int64_t sort_time) {
     entries_.pop_front();
     bytes_ -= sizeof(Entry) + event.payload.size();
     if (unsorted_ > 0) --unsorted_;
-    if (sort_time != kNoTime) previous_ = sort_time;
+    previous_ = std::max(previous_, sort_time);
     const std::int64_t time = times_[first_++];
     if (first_ > entries_.size())
         times_.erase(times_.begin(), times_.begin() + static_cast<std::ptrdiff_t>(std::exchange(first_, 0)));
@@ -83,15 +95,18 @@ InputDelay::Limit InputDelay::limit(std::int64_t wall, std::int64_t written) con
     };
     std::array<Aged, kWitnesses> all{};
     std::size_t count = 0;
+    std::int64_t newest = kNoTime;
     for (const Sample& sample : samples_) {
         // The events of a backlog were not old when they were written.
         const std::int64_t stored = std::min(sample.arrived, written);
         if (stored > wall - kRecentMs) all[count++] = {stored - sample.time, sample.time};
+        newest = std::max(newest, stored);
     }
     if (count == 0 || MR_MUTANT("workers.ignore_import")) return {wall};
     const std::span recent = std::span{all}.first(count);
     const auto median = recent.begin() + static_cast<std::ptrdiff_t>(count / 2);
     std::ranges::nth_element(recent, median, {}, &Aged::age);
+    if (median->age >= kRecentMs && count < kQuorum && newest <= wall - kImportStartMs) return {wall};
     // An import has its own pace, so the clock must not run on between its events.
     if (median->age >= kRecentMs) return {std::min(median->time, wall), median->time};
     return {wall - std::max<std::int64_t>(median->age, 0)};

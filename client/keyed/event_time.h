@@ -30,9 +30,9 @@ public:
     // Whether it has enough events to judge the time of the first.
     bool is_deep(std::size_t bytes_max) const;
     const Entry& front() const { return entries_.front(); }
-    // The place of the first event in the merge: its time, unless most of the next ones are earlier.
-    std::int64_t sort_time() const;
-    // That of the last event with a time that has left.
+    // The place of the first event in the merge: its time, unless the next ones show that this is too late.
+    std::int64_t sort_time(std::int64_t wall) const;
+    // The latest one among the events that have left.
     std::int64_t previous() const { return previous_; }
 
     // Fill in the new entry, and then call set_time().

@@ -169,7 +169,8 @@ bool Range::gather_timers() {
     if (!reader_.has_clock() || is_ending()) return false;
     reader_.pass_marks();
     const RangeReader::Time time = reader_.time();
-    status_->edit([&time](records::RangeReport& report) { report.set_clock_ms(std::max(time.clock, time.merged)); });
+    const std::int64_t shown = time.import_ms != 0 ? time.import_ms : std::max(time.clock, time.merged);
+    status_->edit([shown](records::RangeReport& report) { report.set_clock_ms(shown); });
     if (!timers_) return false;
     // The delay changes with each batch, but one scan for each round is enough.
     const bool is_new = std::exchange(swept_wall_, time.wall) != time.wall || reader_.is_at_end();

@@ -42,7 +42,7 @@ std::uint64_t RangeReader::proven_round(const RangeLane& lane) const {
 void RangeReader::offer(RangeLane& lane) {
     proven_ = std::min(proven_, proven_round(lane));
     if (lane.ahead.empty()) return;
-    const std::int64_t time = lane.ahead.sort_time();
+    const std::int64_t time = lane.ahead.sort_time(batch_wall_);
     // Segments without times take turns.
     heads_.push_back({time, time == kNoTime ? lane.turn : 0, lane.input, lane.segment, &lane});
     std::ranges::push_heap(heads_, std::greater{});

@@ -59,7 +59,8 @@ void TimerIndex::note_change(KeyState& key) {
 
 void TimerIndex::note_use(KeyState& key, std::int64_t timer, std::int64_t wall) {
     if (std::exchange(key.times.timer, timer) != timer) note_change(key);
-    if (span_ms_ > 0 && key.state && wall > key.times.used) {
+    // A worker with a longer span may have noted a time that lies further ahead.
+    if (span_ms_ > 0 && key.state && (wall > key.times.used || key.times.used > wall + span_ms_)) {
         key.times.used = wall + span_ms_ / kUsesInSpan;
         note_change(key);
     }

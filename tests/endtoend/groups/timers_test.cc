@@ -79,18 +79,24 @@ TEST(Timers, ALiveRunAReplayAnImportAndAnOutageAgree) {
 
 TEST(Timers, TheLengthOfASealedSegmentSaysNothingAboutItsSuccessors) {
     const auto violation = [] {
-        WorkersWorld test{{.segments = 8, .has_second_input = true}};
+        WorkersWorld test{{.segments = 1, .has_second_input = true}};
         // The worker cannot fetch this much at once, so it still reads the segment when it asks for the length.
-        test.must(test.produce({std::string(100'000, 'k')}, Producer::kByKey, 45));
-        test.must(test.scale(kFirst, 0, 8, 8));
+        test.must(test.produce({std::string(100'000, 'k')}, Producer::kByKey, 60));
+        test.must(test.scale(kFirst, 0, 1, 2));
         for (const Producer producer : {Producer::kByKey, Producer::kOfSecondStream}) {
             test.world.run_for(1s);
-            test.must(test.produce(WorkersWorld::plain_keys(60), producer));
+            test.must(test.produce(kFewKeys, producer));
         }
         WorkerApp& worker = test.start_worker();
-        worker.work = 2ms;
-        test.world.run_until([&] { return worker.handled > 0; }, 5s);
-        worker.rpc_faults->lose_reply_one_in = 1;
+        // From the first large reply on, it cannot learn the successors for a second.
+        std::size_t largest = 0;
+        worker.reply_faults->lose_if = [&largest](ByteView frame) {
+            largest = std::max(largest, frame.size());
+            return false;
+        };
+        test.world.run_until([&largest] { return largest > 100'000; }, 5s);
+        worker.reply_faults->lose_if = {};
+        worker.rpc_faults->lose_request_one_in = 1;
         test.world.run_for(1s);
         worker.rpc_faults->heal();
         return test.finish_and_check();
@@ -294,6 +300,48 @@ TEST(Expiry, ReachesTheKeysFromBeforeItWasSet) {
     EXPECT_EQ(test.stored_rows(), 3 * states);
     test.world.run_for(15s);
     EXPECT_EQ(test.stored_rows(), 0U);
+}
+
+constexpr std::int64_t kSomeTime = 1'700'000'000'000;
+
+// Returns the second at which each event of a segment sorts. The wall clock stands at the second `wall`.
+std::vector<int> sorted_at(const std::vector<int>& seconds, std::int64_t wall = 1'000'000) {
+    client::keyed::Lookahead ahead;
+    for (const std::int64_t second : seconds) {
+        ahead.add();
+        ahead.set_time(kSomeTime + second * 1000);
+    }
+    std::vector<int> places;
+    for (Event event; !ahead.empty();) {
+        const std::int64_t time = ahead.sort_time(kSomeTime + wall * 1000);
+        ahead.pop(event, time);
+        places.push_back(static_cast<int>((time - kSomeTime) / 1000));
+    }
+    return places;
+}
+
+TEST(Timers, OnlyATimeThatIsTooLateSortsEarlier) {
+    std::vector<int> slow_majority;
+    for (int second = 0; second < 30; ++second)
+        slow_majority.insert(slow_majority.end(), {second - 20, second - 20, second});
+    for (const std::vector<int>& kept : {{1, -86'400}, {0, 1, -86'400, -86'400}, {-60, 0, -19}, slow_majority})
+        EXPECT_EQ(sorted_at(kept), kept);
+    EXPECT_EQ(sorted_at({0, 600, 1, 2}), (std::vector{0, 1, 1, 2}));
+    EXPECT_EQ(sorted_at({0, 600, 600, 1}, 20), (std::vector{0, 1, 1, 1}));
+    EXPECT_EQ(sorted_at({0, 30, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10}).at(1), 1);
+}
+
+TEST(Timers, AFewOldEventsHoldTheClockOnlyBriefly) {
+    client::keyed::InputDelay delay{0, 0};
+    const auto is_held_at = [&delay](std::int64_t ms) {
+        return delay.limit(kSomeTime + ms, INT64_MAX).clock < kSomeTime;
+    };
+    delay.note(kSomeTime - 86'400'000, kSomeTime);
+    EXPECT_TRUE(is_held_at(1'000));
+    EXPECT_FALSE(is_held_at(2'000));
+    for (int i = 0; i < 9; ++i) delay.note(kSomeTime - 86'400'000, kSomeTime);
+    EXPECT_TRUE(is_held_at(9'000));
+    EXPECT_FALSE(is_held_at(10'000));
 }
 
 TEST(Timers, DecodeTheExampleOfTheirFormat) {

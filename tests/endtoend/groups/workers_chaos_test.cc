@@ -38,7 +38,8 @@ struct Workload {
         if (!setup.has_table || !setup.has_output) return;
         setup.has_timers = !upgrades && random.one_in(2);
         setup.has_second_input = setup.has_second_input || (setup.has_timers && random.one_in(3));
-        is_import = setup.has_timers && random.one_in(4);
+        // With a filter, a range may see too few events to recognise an import.
+        is_import = setup.has_timers && random.one_in(4) && !setup.is_topic;
         if (!is_import && random.one_in(4)) setup.expire_after = random.between(1, 6) * 1s;
     }
 
