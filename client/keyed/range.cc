@@ -360,6 +360,11 @@ Result<void> Range::handle() {
         now = clock_.now();
         is_commit_due_ = memory_used() > workplace_.memory_bytes;
         goes_on = !is_commit_due_ && now < end && !workplace_.is_interrupted.load(std::memory_order_relaxed);
+        // A timer that sets the next one may have years to catch up, so it goes on in a later round.
+        if (!*is_done && one.lane == nullptr && now >= end && one.cached->times.timer != kNoTime) {
+            timers_->note_visit(*one.cached, one.time);
+            ++next_;
+        }
     }
     workplace_.is_interrupted.store(false, std::memory_order_relaxed);
     is_commit_due_ = is_commit_due_ || now >= *commit_at_;

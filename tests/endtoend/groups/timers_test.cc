@@ -79,14 +79,13 @@ TEST(Timers, ALiveRunAReplayAnImportAndAnOutageAgree) {
 
 TEST(Timers, TheLengthOfASealedSegmentSaysNothingAboutItsSuccessors) {
     const auto violation = [] {
-        WorkersWorld test{{.segments = 1, .has_second_input = true}};
+        WorkersWorld test{{.segments = 1, .has_timers = true}};
         // The worker cannot fetch this much at once, so it still reads the segment when it asks for the length.
         test.must(test.produce({std::string(100'000, 'k')}, Producer::kByKey, 60));
+        test.must(test.produce(kFewKeys, Producer::kByKey, 2));
         test.must(test.scale(kFirst, 0, 1, 2));
-        for (const Producer producer : {Producer::kByKey, Producer::kOfSecondStream}) {
-            test.world.run_for(1s);
-            test.must(test.produce(kFewKeys, producer));
-        }
+        test.must(test.produce(kFewKeys));
+        test.world.run_for(15s);
         WorkerApp& worker = test.start_worker();
         // From the first large reply on, it cannot learn the successors for a second.
         std::size_t largest = 0;
@@ -223,6 +222,29 @@ TEST(Timers, ErasingAKeyRemovesItsTimerAndAnErrorSaysSo) {
     EXPECT_EQ(test.stored_rows(), 2U);
     EXPECT_TRUE(test.must(test.groups.erase_key(kGroup, "k")));
     EXPECT_EQ(test.stored_rows(), 0U);
+}
+
+TEST(Timers, OneThatRepeatsSinceLongAgoLetsOtherKeysRun) {
+    WorkersWorld test{{.has_timers = true}};
+    int fired = 0;
+    StateOptions options = with_deadline(test, 1min, fired);
+    options.on_timer = [&fired](KeyContext& key) {
+        ++fired;
+        key.timer = key.now + 1min;
+        return ok();
+    };
+    WorkerApp& worker = test.start_worker(options);
+    worker.work = 1ms;
+    test.stamp = [&test] { return test.wall() / 2; };
+    test.must(test.produce({"old"}));
+    ASSERT_TRUE(test.world.run_until([&fired] { return fired > 0; }, 10s));
+    test.stamp = [&test] { return test.wall(); };
+    test.must(test.produce(kFewKeys));
+    EXPECT_TRUE(test.world.run_until([&] { return worker.handled == 1 + kFewKeys.size(); }, 2s));
+    test.leave(worker);
+    const int before = fired;
+    test.start_worker(options).work = 1ms;
+    EXPECT_TRUE(test.world.run_until([&] { return fired > before; }, 10s));
 }
 
 TEST(Timers, AWorkerWithoutThemIsRefusedUntilAReset) {
