@@ -13,17 +13,21 @@ namespace {
 class TokenHolder final : public Principal {
 public:
     // A token from the future counts as expired.
-    TokenHolder(auth::VerifiedToken token, WallTime now, const auth::Authenticator* users)
+    TokenHolder(auth::VerifiedToken token, const Clock& clock, const auth::Authenticator* users)
         : token_{std::move(token)},
-          expires_{token_.expired(now) ? WallTime{} : token_.expires},
+          clock_{clock},
+          expires_{token_.expired(clock.wall_now()) ? WallTime{} : token_.expires},
           users_{token_.basis ? users : nullptr} {}
 
     bool may(Permission permission, std::string_view segment) const override { return token_.may(permission, segment); }
     WallTime expires() const override { return expires_; }
     bool is_node() const override { return token_.node; }
     std::string_view user() const override { return token_.user; }
+    // A stale position can name a segment that the stream does not have. Its reader then fetches a new token, and must
+    // learn that the segment is missing.
     bool predates(Permission permission, std::string_view segment) const override {
-        return token_.predates(permission, segment);
+        constexpr std::chrono::seconds kNewFor{3};
+        return token_.predates(permission, segment) && clock_.wall_now() >= token_.issued + kNewFor;
     }
 
     bool is_revoked() const override {
@@ -44,6 +48,7 @@ public:
 
 private:
     const auth::VerifiedToken token_;
+    const Clock& clock_;
     const WallTime expires_;
     const auth::Authenticator* const users_;  // null if nothing can revoke the token
     mutable std::atomic<std::uint64_t> checked_version_{UINT64_MAX};
@@ -63,8 +68,7 @@ public:
         // This node may since have loaded the user for whom another node has issued the token.
         if (std::shared_ptr<const Principal> known = recall(token); known && !known->is_revoked()) return known;
         MR_TRY(auth::VerifiedToken verified, authority_.verify(token));
-        std::shared_ptr<const Principal> holder =
-            std::make_shared<TokenHolder>(std::move(verified), clock_.wall_now(), users_);
+        std::shared_ptr<const Principal> holder = std::make_shared<TokenHolder>(std::move(verified), clock_, users_);
         const MutexLock lock{mutex_};
         known_.insert_or_assign(std::string{token}, holder);
         bytes_ += token.size();

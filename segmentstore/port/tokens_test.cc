@@ -75,13 +75,15 @@ TEST_P(TokensTest, EveryFrameIsRefusedWithEveryBadToken) {
     create(transaction_);
     create(table_, true);
     const std::string expired = token("s", "t");
-    world_.run_for(kLife + 1s);
+    world_.run_for(kLife - 2s);
+    const std::string of_earlier_stream = token_of("ann", SegmentId{0});
+    world_.run_for(3s);
     auth::TokenAuthority forger{node_.runtime().clock};
     ASSERT_TRUE(forger.load_keys(std::string(64, 'x')).ok());
     const std::string reads = token("s", "t", Permission::kRead);
     const std::string appends = token("s", "t", Permission::kAppend);
     set_users("ann::prn::*,READ_UPDATE\nbob::prn::*,READ");
-    const std::set<std::string> ended{expired, token_of("gone"), token_of("bob"), token_of("ann", SegmentId{0})};
+    const std::set<std::string> ended{expired, token_of("gone"), token_of("bob"), of_earlier_stream};
     std::vector<std::string> bad_tokens{
         "",
         "not a token",
@@ -227,6 +229,12 @@ TEST_P(TokensTest, TheLongestListOfSegmentsNeedsOnlyTheTokenOfItsStream) {
     const std::vector<wire::SegmentInfo> found = next<wire::SegmentInfos>(peer).segments;
     EXPECT_EQ(found.size(), 4096U);
     EXPECT_EQ(std::ranges::count_if(found, &wire::SegmentInfo::exists), 1);
+}
+
+TEST_P(TokensTest, ANewTokenLearnsThatASegmentBeyondItsStreamIsMissing) {
+    start_secure();
+    set_users("ann::prn::*,READ_UPDATE");
+    call<wire::NoSuchSegment>(connect(), wire::ReadSegment{stream_, 0, 100, token_of("ann", SegmentId{0}), 5});
 }
 
 TEST_P(TokensTest, AWithdrawalStopsOpenWritersAndWaitingReadsAtOnce) {
