@@ -12,9 +12,10 @@ millrace_library(client
     group/lost_streams.cc group/member.cc group/plan.cc group/replay_limits.cc group/replica.cc group/skips.cc
     group/start_notes.cc group/state.cc
     group/time_windows.cc group/versioned.cc group/worker_marks.cc keyed/conversion.cc keyed/event_time.cc
-    keyed/link.cc keyed/range.cc keyed/range_commit.cc keyed/range_merge.cc keyed/timer_index.cc
-    keyed/range_feed.cc keyed/range_reader.cc keyed/range_status.cc keyed/slot_format.cc keyed/state_rows.cc
-    keyed/state_table.cc keyed/state_worker.cc keyed/worker_core.cc keyed/workers_admin.cc
+    keyed/link.cc keyed/range.cc keyed/range_commit.cc
+    keyed/range_feed.cc keyed/range_merge.cc keyed/range_reader.cc keyed/range_status.cc keyed/slot_format.cc
+    keyed/state_rows.cc
+    keyed/state_table.cc keyed/state_worker.cc keyed/timer_index.cc keyed/worker_core.cc keyed/workers_admin.cc
     queue/queue_calls.cc queue/verdicts.cc
     reader/consumer.cc reader/event_reader.cc
     reader/handover.cc reader/partition_starts.cc reader/position.cc reader/reader_core.cc reader/run_cutter.cc

@@ -168,7 +168,7 @@ std::int64_t Range::time_for_merge(const RangeLane& lane, const Event& event) {
 bool Range::gather_timers() {
     if (!reader_.has_clock() || is_ending()) return false;
     reader_.pass_marks();
-    const RangeReader::Time time = reader_.time();
+    const RangeReader::Time time = reader_.progress();
     const std::int64_t shown = time.import_ms != 0 ? time.import_ms : std::max(time.clock, time.merged);
     status_->edit([shown](records::RangeReport& report) { report.set_clock_ms(shown); });
     if (!timers_) return false;

@@ -42,7 +42,7 @@ Task<Result<void>> Range::store(TransactionCores& transactions) {
     }
     std::vector<RowChange> timer_rows;
     if (timers_) {
-        const RangeReader::Time time = reader_.time();
+        const RangeReader::Time time = reader_.progress();
         const bool has_visited = !has_waiting() || gathered_[next_].lane != nullptr;
         timer_rows = timers_->prepare_commit(time.clock, has_visited, stored_timers_);
         stored_timers_.set_import_ms(time.import_ms);

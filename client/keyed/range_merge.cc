@@ -139,7 +139,7 @@ void RangeReader::pass_marks() {
     read_wall_ = std::max(read_wall_, wall);
 }
 
-RangeReader::Time RangeReader::time() const {
+RangeReader::Time RangeReader::progress() const {
     Time time{.wall = read_wall_, .clock = read_wall_, .merged = merged_ms_};
     for (const Input& input : inputs_) {
         if (!input.delay) continue;

@@ -58,7 +58,7 @@ public:
         std::int64_t merged = 0;     // the time of the last event
         std::int64_t import_ms = 0;  // as in RangeTimers
     };
-    Time time() const;
+    Time progress() const;
     // Advances that time. REQUIRES: all events that were taken are handled.
     void pass_marks();
 

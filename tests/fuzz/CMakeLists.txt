@@ -11,7 +11,7 @@ millrace_test(wire_fuzz SOURCES bookkeeper_entries.cc corpus_test.cc wire_entrie
 millrace_test(disk_fuzz
   SOURCES disk_corpus_test.cc allocation_bound.cc container_entries.cc controller_entries.cc described_journal.cc journal_directory_entry.cc
     journal_record_entries.cc marks_entries.cc metadata_entries.cc object_entries.cc snapshot_entries.cc metadata_copy_entry.cc
-  USES seeds storage_history backup controller inspect store container tiering storage log metadata_embedded metadata_testing keyvalue_testing wire_testing sim)
+  USES seeds storage_history backup controller recovery inspect store container tiering storage log metadata_embedded metadata_testing keyvalue_testing wire_testing sim)
 millrace_test(topic_fuzz SOURCES topic_corpus_test.cc topic_entries.cc USES topics state wire wire_testing)
 target_compile_definitions(millrace_topic_fuzz_test PRIVATE MR_FUZZ_CORPUS="${CMAKE_CURRENT_SOURCE_DIR}/corpus")
 # Each entry speaks the language of its own room.
