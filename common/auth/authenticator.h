@@ -28,7 +28,7 @@ struct Credentials {
     bool certificate_is_own = false;  // see tls::peer_is_own()
 };
 
-// What a call does with a reader group, a Kafka group, a queue or a bookmark.
+// The kind of access that a call needs to a group, a queue or a bookmark.
 enum class GroupAccess : std::uint8_t {
     kLook,
     kJoin,    // also takes events, skips them, or commits

@@ -69,7 +69,7 @@ public:
     Result<void> check_owner(auth::GroupAccess access, const stream::ReaderGroupName& group, const GroupStreams& stored,
                              const std::string& owner) const;
 
-    // What the checks so far have relied on.
+    // The permissions that the checks so far have relied on.
     auth::Basis basis() const;
 
 private:

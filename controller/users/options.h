@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What a controller needs for the stored users.
+// The options of a controller for the stored users.
 #pragma once
 
 #include <cstdint>

@@ -30,7 +30,7 @@ public:
     // Begins or prolongs a meeting, and waits a moment for its end.
     Task<Result<Agreement>> meet();
 
-    // What the present workers have last said about time.
+    // The latest reports of the present workers about time.
     records::WorkersReply reports() const;
 
     // Looks at the record again, unless no worker calls.
